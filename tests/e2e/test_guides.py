@@ -19,6 +19,7 @@ import pytest
 
 from tests.e2e.conftest import ROOT
 from tests.e2e.installations import installed, newest_python
+from tests.support.cli.real_terminal import PROMPT, RealTerminal
 from tests.support.servers.ports import standing_ports
 
 DOCS = ROOT / "docs"
@@ -66,7 +67,7 @@ class Reader:
                 for line in re.findall(r"^\$ (.+)" if language == "console" else ".+", block, re.M):
                     self._type(self._filled_in(line))
             if language in ("console", "pycon"):
-                _check_output(block, "".join(self._said[first:]))
+                check_output(block, "".join(self._said[first:]))
         return "".join(self._said)
 
     def _filled_in(self, line: str) -> str:
@@ -96,7 +97,7 @@ class Reader:
         self._said.append(done.stdout)
 
 
-def _check_output(block: str, printed: str) -> None:
+def check_output(block: str, printed: str) -> None:
     def masked(text: str) -> str:
         return " ".join(re.sub(r"0x[0-9a-fA-F]*|\d([\d,.]*\d)?", "#", text).split())
 
@@ -114,6 +115,20 @@ def programs(wheel, tmp_path_factory):
         return plain.environment / "bin", Path(sys.executable).parent
     with_ape = installed(tmp_path_factory.mktemp("ape"), wheel, extras="[operations]")
     return plain.environment / "bin", with_ape.environment / "bin"
+
+
+def check_console_screens(programs, folder):
+    """Each answer fits 80 × 24, with the next prompt. TEST::12 has three holdings."""
+    command = (programs / "rackstream", "console", "--account", "TEST::12")
+    with RealTerminal(*command, cwd=folder) as terminal:
+        screens = [terminal.wait_for(PROMPT)]
+        for call in ("help()", "clusters()", "cluster(1)", "uptime(1)", "offers(1)", "portfolio()"):
+            screens.append(terminal.enter(call).partition("\n")[2])
+        screens.append(terminal.enter("buy(1, '$500', 'TEST::10')", until=r"Sign\?"))
+
+    assert [screen for screen in screens if len(screen.splitlines()) > 24] == []
+    assert re.search(r"RACK1.* up\n.*RACK2.* up\n.*RACK3.* funding\n", screens[-2])
+    assert "9 promises: `offering(1)`" in screens[-1]
 
 
 @pytest.mark.timeout(1_800)
@@ -135,11 +150,12 @@ def test_guides__followed_on_the_local_system__reach_their_results(start, progra
         settings.replace("host: auto", f"host: http://127.0.0.1:{rehearsal}")
     )
 
+    check_console_screens(programs[1], tmp_path)
     outputs = {page.stem: Reader(tmp_path, own, *programs).follow(page) for page in PAGES}
 
     results = {
         "README": "Prepayments\nclusters: 0\nNext, start a chain",
-        "library": "Portfolio of 0xBcd4042DE499D14e55001CcbB24a551F3b954096",
+        "library": "0xBcd4042DE499D14e55001CcbB24a551F3b954096 has $",
         "customer": " for lease ",
         # The console exits with 0 after an error, so this must be its result.
         "investor": "You sold 200 shares",

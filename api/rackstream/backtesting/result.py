@@ -6,13 +6,13 @@ from pathlib import Path
 from typing import Final
 
 from pydantic import Field
-from rich.table import Table
 
 from rackstream.domain.terms import grave_risk
 from rackstream.formatting import counted, dollars, utc
-from rackstream.kit.cli.tables import gpu_hours
+from rackstream.kit.cli.parts import Part
+from rackstream.kit.cli.tables import Table, gpu_hours
 from rackstream.library.days import Day, totals_table
-from rackstream.library.results import Printout, Row
+from rackstream.library.results import Printed, Printout, Row
 from rackstream.schemas import BigInteger
 
 UNVERIFIED: Final = "Nobody has verified these figures, and the past promises nothing."
@@ -45,7 +45,7 @@ class GpuDowntime(Row):
         )
 
 
-class Backtest(Day):
+class Backtest(Printed, Day):
     """A cluster's hypothetical payouts: the sums of its `days`. It prints as a table.
 
     `per_thousand_usd6` is the income of shares that cost $1,000. It includes the return of capital.
@@ -84,8 +84,9 @@ class Backtest(Day):
         )
         draw(chart, path)
 
-    def __repr__(self) -> str:
-        parts: list[str | Table] = [
+    @property
+    def printout(self) -> Printout:
+        parts: list[Part] = [
             f"{self.name}, {utc(self.start)} to {utc(self.end)}",
             *(grave_risk(text) for text in self.warnings),
             self._table(),
@@ -94,9 +95,7 @@ class Backtest(Day):
             *(f"Assumed: {text}" for text in self.assumed),
             self.notice,
         ]
-        return str(Printout(None, parts))
-
-    __str__ = __repr__
+        return Printout(None, parts)
 
     def _table(self) -> Table:
         table = totals_table(self)

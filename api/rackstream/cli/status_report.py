@@ -8,8 +8,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 
-from rich.console import RenderableType
-from rich.table import Table
 from rich.text import Text
 
 from rackstream.chain import roles
@@ -24,7 +22,8 @@ from rackstream.features.platform.reader import holders_by_role
 from rackstream.features.reporters.messages import next_step
 from rackstream.features.reporters.reader import ever_registered, read_set
 from rackstream.formatting import dollars, percent, shares
-from rackstream.kit.cli.tables import numbers, table_of, text_cell
+from rackstream.kit.cli.parts import Part
+from rackstream.kit.cli.tables import Table, facts_of, numbers, table_of, text_cell
 from rackstream.types import BPS, DAY_SECONDS, Address
 
 
@@ -151,7 +150,7 @@ async def _read_cluster(platform: Platform, cluster_id: int) -> ClusterRow:
     )
 
 
-def render(status: Status) -> Iterator[RenderableType]:
+def render(status: Status) -> Iterator[Part]:
     title = text_cell(f"Chain {status.chain_id}: {status.record}")
     contracts = table_of(title, "contract", "address", "release")
     differing = {finding.key for finding in status.findings}
@@ -172,7 +171,7 @@ def render(status: Status) -> Iterator[RenderableType]:
     for role, accounts in status.roles.items():
         holders.add_row(role, "\n".join(accounts))
     yield holders
-    oracle = table_of("Oracle", "property", "value")
+    oracle = facts_of("Oracle")
     oracle.add_row("reporters", "\n".join(status.oracle.reporters) or "none")
     oracle.add_row("quorum", str(status.oracle.quorum or "–"))
     oracle.add_row("dispute window", f"{status.oracle.dispute_window_seconds:,} s")
@@ -184,7 +183,7 @@ def render(status: Status) -> Iterator[RenderableType]:
 
 def _cluster_tables(rows: list[ClusterRow]) -> tuple[Table, Table]:
     clusters = table_of("Clusters", "id", "status", "share")
-    numbers(clusters, "issued", "availability", UTILISATION_COLUMN, "last reading")
+    numbers(clusters, "issued", "uptime", UTILISATION_COLUMN, "last reading")
     income = table_of("Income of the clusters", "id")
     numbers(income, "received", "escrowed", "holders", "holders per day")
     for row in rows:

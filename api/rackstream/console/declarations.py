@@ -64,12 +64,26 @@ class Declaration:
                 raise InvalidInput(f"{spelling} repeats an earlier argument: give only one of them")
         return options
 
+    def fault(self, arguments: Sequence[object], given: Mapping[str, object]) -> str | None:
+        """Say what keeps a call from fitting the signature, such as "needs a cluster"."""
+        try:
+            options = self.keywords(arguments, given)
+        except TypeError:
+            return "takes fewer arguments"
+        for name, parameter in self.signature.parameters.items():
+            is_given = self.aliases.get(name, name) in options
+            if parameter.default is Parameter.empty and not is_given:
+                return "needs a cluster" if name == "cluster_id" else f"needs `{name}`"
+        return None
+
     def shown_signature(self) -> Signature:
         """The signature with the keywords that the console itself handles."""
         parameters = list(self.signature.parameters.values())
         if self.is_order:
             parameters.append(Parameter("sender", Parameter.KEYWORD_ONLY, default=None))
             parameters.append(Parameter("yes", Parameter.KEYWORD_ONLY, default=False))
+        if "details" not in self.signature.parameters:
+            parameters.append(Parameter("details", Parameter.KEYWORD_ONLY, default=False))
         return Signature([part.replace(annotation=Parameter.empty) for part in parameters])
 
     def help(self) -> str:
@@ -83,7 +97,23 @@ class Declaration:
 
 
 VERBS: dict[str, Declaration] = {}
-"""Each verb by its name. `help()` lists them in this order."""
+"""Each verb by its name."""
+
+
+class ConsoleVerb:
+    """A verb as the console's user sees it: a function that explains itself if it is not called."""
+
+    def __init__(self, name: str, call: Callable[..., object]) -> None:
+        self._call = call
+        self.__name__ = self.__qualname__ = name
+        self.__doc__ = VERBS[name].help()
+        self.__signature__ = VERBS[name].shown_signature()
+
+    def __call__(self, *arguments: object, **options: object) -> object:
+        return self._call(*arguments, **options)
+
+    def __repr__(self) -> str:
+        return f"Call it with brackets, as in {VERBS[self.__name__].example}"
 
 
 def own_verb(example: str) -> Callable[[Function], Function]:

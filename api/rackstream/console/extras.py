@@ -1,14 +1,17 @@
-"""Prepares an `ape console`: the verbs, time travel on a running Anvil, and `Contract(address)`."""
+"""Prepares an `ape console`: the verbs, Ctrl-C, time travel, and `Contract(address)`."""
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
+import click
 from ape import networks
 
 from rackstream.console import local_network
 from rackstream.console.investor_verbs import InvestorConsole
+from rackstream.console.one_line_errors import take_over_ctrl_c
 
 
 def ape_init_extras(**_: object) -> Mapping[str, Callable[..., object]]:
@@ -16,8 +19,22 @@ def ape_init_extras(**_: object) -> Mapping[str, Callable[..., object]]:
     return console_verbs(None)
 
 
-def console_verbs(deployments: Path | None) -> Mapping[str, Callable[..., object]]:
+def console_verbs(
+    deployments: Path | None, account: str | None = None
+) -> Mapping[str, Callable[..., object]]:
     """Prepare the connected chain. `deployments` is the record's folder, if not the default."""
     if networks.active_provider is not None:
+        if _opens_prompt():
+            local_network.shield_own_anvil()
+            take_over_ctrl_c()
         local_network.prepare(deployments)
-    return InvestorConsole(deployments).verbs()
+    return InvestorConsole(deployments, account=account).verbs()
+
+
+def _opens_prompt() -> bool:
+    """Whether the running command is a console that a person types into. IPython cannot tell yet,
+    because it has not started."""
+    command = click.get_current_context(silent=True)
+    if command is None or "code" not in command.params:
+        return False
+    return not command.params["code"] and sys.stdin.isatty()

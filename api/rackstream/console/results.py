@@ -23,6 +23,9 @@ class Shown:
     def _ipython_display_(self) -> None:
         if self._cell != _cell():
             print(self)
+        elif is_at_terminal():
+            # Erase the prompt `Out[n]:`, which IPython has written already.
+            print("\r\x1b[K", end="")
 
 
 class Rows(Shown, list[dict[str, Any]]):

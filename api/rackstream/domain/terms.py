@@ -19,6 +19,13 @@ class TermKind(Enum):
     ORDINARY_RISK = auto()
     PROTECTION = auto()
     PENDING_VOTE = auto()
+    OFFERED = auto()
+    """One of an offering's terms, such as its closing date."""
+
+    KEPT_PROMISE = auto()
+    RESTATEMENT = auto()
+    """Says what the order's summary says too."""
+
     DETAIL = auto()
 
 
@@ -26,12 +33,14 @@ class OrderTerm(str):
     """One line of an order's terms.
 
     Attributes:
+        label: The line's first words, such as "Warning". It can be empty.
         heading: The term's title, which a page shows in bold. It can be empty.
         text: The line without its label, cluster and heading.
         cluster_id: The cluster that the line names, if any.
     """
 
     kind: TermKind
+    label: str
     heading: str
     text: str
     cluster_id: int | None
@@ -41,12 +50,14 @@ class OrderTerm(str):
         line: str,
         kind: TermKind = TermKind.DETAIL,
         *,
+        label: str = "",
         heading: str = "",
         text: str = "",
         cluster_id: int | None = None,
     ) -> Self:
         term = super().__new__(cls, line)
         term.kind = kind
+        term.label = label
         term.heading = heading
         term.text = text or line
         term.cluster_id = cluster_id
@@ -64,7 +75,7 @@ class OrderTerm(str):
         """Build a line such as "Warning: Cluster 1: Late loan. The loan is 3 days late."."""
         cluster = f"Cluster {cluster_id}: " if cluster_id else ""
         line = f"{label}: {cluster}{heading}. {text}" if heading else f"{label}: {cluster}{text}"
-        return cls(line, kind, heading=heading, text=text, cluster_id=cluster_id)
+        return cls(line, kind, label=label, heading=heading, text=text, cluster_id=cluster_id)
 
 
 class Risk(OrderTerm):
@@ -101,13 +112,22 @@ def note(
     return OrderTerm.labelled("Note", kind, text, heading=heading, cluster_id=cluster_id)
 
 
+def restatement(line: str) -> OrderTerm:
+    return OrderTerm(line, TermKind.RESTATEMENT)
+
+
 def prefixed(prefix: str, line: _Line) -> _Line:
     """Put `prefix` before a line. Unlike an f-string, this keeps a term's kind."""
     if not isinstance(line, OrderTerm):
         return cast(_Line, prefix + line)
     text = line.text if line.heading or prefix.isspace() else prefix + line.sentences
     return type(line)(
-        prefix + line, line.kind, heading=line.heading, text=text, cluster_id=line.cluster_id
+        prefix + line,
+        line.kind,
+        label=line.label,
+        heading=line.heading,
+        text=text,
+        cluster_id=line.cluster_id,
     )
 
 

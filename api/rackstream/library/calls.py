@@ -29,6 +29,7 @@ from rackstream.formatting import printable
 from rackstream.kit.cli.connection import Connection, require_present
 from rackstream.kit.cli.failures import describe_error
 from rackstream.kit.cli.needs import Needs
+from rackstream.kit.cli.parts import Part
 from rackstream.kit.cli.run import Mode, Run, perform
 from rackstream.kit.local_node import has_shortcuts
 from rackstream.library.guards.branch_lock import BranchLock
@@ -54,16 +55,16 @@ class PausingRun(Run):
     ) -> None:
         super().__init__(platform, connection, mode)
         self._pause = pause
-        self.lines: list[str] = []
+        self.printed: list[Part] = []
         self.warnings: list[str] = []
 
     def warn(self, text: str) -> None:
         self.warnings.append(printable(text))
         super().warn(text)
 
-    def _print(self, text: str, *, is_result: bool) -> None:
-        self.lines.append(printable(text))
-        super()._print(text, is_result=is_result)
+    def _print(self, *parts: Part, is_result: bool) -> None:
+        self.printed += parts
+        super()._print(*parts, is_result=is_result)
 
     async def accept(self, plan: Plan) -> None:
         if not self.has_accepted(plan.terms):
@@ -83,10 +84,13 @@ class Call:
     run: PausingRun
     _asked: asyncio.Future[None]
 
-    def __init__(self, loop: Loop, connection: Connection, output: Console | None) -> None:
+    def __init__(
+        self, loop: Loop, connection: Connection, output: Console | None, *, details: bool = False
+    ) -> None:
         self._loop = loop
         self._connection = connection
         self._output = output
+        self._details = details
         self.branch_lock = BranchLock.of(connection.urls[0])
         self.question: Plan | None = None
         self.abandon: Callable[[], None] = lambda: None
@@ -96,7 +100,7 @@ class Call:
         """Run the command until it needs confirmation or ends. Raises the command's error."""
         loop = self._loop
         output = self._output
-        mode = Mode(yes=True, output=output or Console(quiet=True))
+        mode = Mode(yes=True, output=output or Console(quiet=True), details=self._details)
         warn = partial(output.print, markup=False, soft_wrap=True) if output else log.warning
         with self.branch_lock.calling(), loop.turn(), spelled_as("keywords"):
             work = perform(

@@ -4,10 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from rich.table import Table
-
 from rackstream.formatting import add_up_in_cents, dollars, percent
-from rackstream.kit.cli.tables import gpu_hours, numbers, table_of
+from rackstream.kit.cli.tables import Table, gpu_hours, numbers, table_of
 from rackstream.schemas import BigInteger, Row
 
 
@@ -30,17 +28,16 @@ def sums_of(days: Sequence[Day]) -> dict[str, int]:
     return {name: sum(day[name] for day in days) for name in Day.model_fields if name != "start"}
 
 
-def totals_table(totals: Day) -> Table:
+def totals_table(totals: Day, income_label: str = "income") -> Table:
     table = table_of("", "metric")
+    table.show_header = False
     numbers(table, "value")
     all_seconds = totals.contracted_gpu_seconds
-    table.add_row(
-        "availability, of all GPU time", percent(totals.available_gpu_seconds, all_seconds)
-    )
-    table.add_row("utilisation, of all GPU time", percent(totals.busy_gpu_seconds, all_seconds))
+    table.add_row("uptime", percent(totals.available_gpu_seconds, all_seconds))
+    table.add_row("utilisation", percent(totals.busy_gpu_seconds, all_seconds))
     table.add_row("busy time", gpu_hours(totals.busy_gpu_seconds))
     table.add_row("energy, before PUE", f"{totals.energy_wh / 1_000:,.1f} kWh", end_section=True)
-    table.add_row("income", dollars(totals.income_usd6))
+    table.add_row(income_label, dollars(totals.income_usd6))
     steps = {
         "− running costs": totals.operator_usd6,
         "− lenders": totals.lenders_usd6,

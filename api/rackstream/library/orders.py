@@ -12,10 +12,10 @@ from typing import Any, Final
 from rackstream.chain.plan import Plan, Step
 from rackstream.domain.terms import risks_in
 from rackstream.errors import Conflict
-from rackstream.formatting import one_line, printable
+from rackstream.formatting import one_line
 from rackstream.kit.cli.json_output import plain
 from rackstream.library.calls import Call, log
-from rackstream.library.results import with_integers
+from rackstream.library.results import Printout, with_integers
 
 VALID_SECONDS: Final = 600
 """An order can be sent for this long. After that, its prices and warnings may be out of date."""
@@ -41,7 +41,7 @@ class Outcome:
     details: Mapping[str, Any]
 
     def __repr__(self) -> str:
-        return printable("\n".join(self.messages))
+        return str(Printout(None, self.messages))
 
 
 class Order:
@@ -55,7 +55,7 @@ class Order:
         self._call = call
         self._sending = threading.Lock()
         self._refusal: Conflict | None = None
-        self._shown_lines = 0
+        self._shown_parts = 0
         self._read_question()
         weakref.finalize(self, call.abandon)
         if call.branch_lock.admits_this_thread:
@@ -64,20 +64,19 @@ class Order:
 
     def _read_question(self) -> None:
         plan = self._call.question or Plan()
-        lines = self._call.run.lines
+        parts = self._call.run.printed
         self._terms = list(map(str, plan.terms)) or [step.text for step in plan.steps]
         self._warnings = list(map(str, risks_in(plan.terms)))
         # The console has printed the order by now.
-        output = self._call.run.mode.output
-        self._is_read = output is not None and not output.quiet
+        self._is_read = not self._call.run.is_silent
         self.transactions: Sequence[Step] = list(plan.steps)
-        self._text = "\n".join(lines[self._shown_lines :])
-        self._shown_lines = len(lines)
+        self._review = Printout(None, parts[self._shown_parts :])
+        self._shown_parts = len(parts)
         self._expires_at = time.time() + VALID_SECONDS
 
     def __repr__(self) -> str:
         self._is_read = True
-        return self._text
+        return str(self._review)
 
     @property
     def terms(self) -> Sequence[str]:

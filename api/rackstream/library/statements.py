@@ -9,15 +9,13 @@ from functools import wraps
 from pathlib import Path
 from typing import Any, ParamSpec, TypeVar
 
-from rich.table import Table
-
 from rackstream.chain.platform import Platform
 from rackstream.features.portfolios.rate_file import find_rates
 from rackstream.formatting import cents, shares
 from rackstream.kit.cli.needs import Needs
 from rackstream.kit.cli.nouns import Verb
 from rackstream.kit.cli.run import Run
-from rackstream.kit.cli.tables import numbers, table_of
+from rackstream.kit.cli.tables import Table, numbers, table_of
 from rackstream.statement.files import kind_of, to_json, write
 from rackstream.statement.income_statement import IncomeStatement, parse_period, parse_zone
 from rackstream.statement.reader import StatementReader

@@ -47,7 +47,7 @@ async def visiting(
 
 def text_of(page: str) -> str:
     """A page or a command's table as one line of text."""
-    return " ".join(html.unescape(re.sub(r"<[^>]+>|[│┃]", " ", page)).split())
+    return " ".join(html.unescape(re.sub(r"<[^>]+>", " ", page)).split())
 
 
 def tips_of(page: str) -> list[list[str]]:

@@ -15,6 +15,7 @@ import pytest
 from ape import chain
 from ape.api import AccountAPI
 from rich.console import Console
+from rich.text import Text
 
 from rackstream.chain.contracts import ClusterShare
 from rackstream.chain.views import ProceedsKind
@@ -24,7 +25,8 @@ from rackstream.features.clusters.reader.blocks import BlockReader
 from rackstream.features.income.plans.claims import plan_proceeds_claim
 from rackstream.features.income.plans.waterfall import plan_proceeds_deposit
 from rackstream.features.payments.allocations import read_allocations
-from rackstream.formatting import cents
+from rackstream.formatting import cents, utc
+from tests.support.cli.terminal import table_rows, terminal_output
 from tests.support.contracts.oracle import (
     Figures,
     ReporterGroup,
@@ -116,12 +118,6 @@ def reporters(
     return ReporterGroup(market.system.oracle, tuple(keys), relayer)
 
 
-def _table_rows(text: str) -> list[list[str]]:
-    """The cells of each line of a table."""
-    lines = [line for line in text.splitlines() if line.startswith("│")]
-    return [[cell.strip() for cell in line.strip("│").split("│")] for line in lines]
-
-
 def _advance_time(seconds: int) -> None:
     chain.mine(timestamp=int(chain.pending_timestamp) + seconds)
 
@@ -129,14 +125,13 @@ def _advance_time(seconds: int) -> None:
 # -- verbs -------------------------------------------------------------------------------------
 
 
-def test_clusters__two_of_them__are_listed(printed_by):
-    """The live cluster's entry takes three rows of the table."""
-    first, second, level, third, *_ = _table_rows(printed_by("clusters"))
+def test_clusters__two_of_them__have_a_row_each(printed_by):
+    _, first, second = table_rows(printed_by("clusters"))
 
-    assert first[:5] == ["1", "Rackstream Node 1", "8 × H100-SXM5-80GB", "Live", "400"]
-    assert second[1:3] == ["RACK1", "eu-north-1"]
-    assert level[2] == "declared"
-    assert third[:5] == ["2", "–", "16 × H100-SXM5-80GB", "Proposed", "0"]
+    assert first[:5] == ["1", "RACK1", "Rackstream Node 1", "8 × H100", "H100-SXM5-80GB"]
+    assert first[5:8] == ["eu-north-1", "declared", "no report"]
+    assert second[:4] == ["2", "–", "–", "16 × H100"]
+    assert second[7] == "proposed"
 
 
 def test_clusters__none__says_how_to_register(printed_by, monkeypatch):
@@ -155,7 +150,7 @@ def test_cluster__live_one__shows_specification_and_income(printed_by, market):
     """The cluster has the default specification and 400 shares, and has received $1,000."""
     text = printed_by("cluster", LIVE_CLUSTER)
 
-    facts = {row[0]: row[1] for row in _table_rows(text)}
+    facts = {row[0]: row[1] for row in table_rows(text)}
     assert facts["power"] == "at most 700 W per GPU, PUE 1.3000"
     assert facts["energy"] == "$0.0929 per kWh"
     assert facts["price paid"] == "$300,000.00"
@@ -170,7 +165,7 @@ def test_cluster__proposed_one__has_no_share_yet(printed_by):
     text = printed_by("cluster", PROPOSED_CLUSTER)
 
     assert "Cluster 2: no share yet" in text
-    assert ["status", "Proposed"] in _table_rows(text)
+    assert ["status", "Proposed"] in table_rows(text)
 
 
 @pytest.mark.parametrize("verb", ["cluster", "uptime"])
@@ -183,16 +178,19 @@ def test_portfolio__holder__sees_shares_and_income(printed_by, market, holder):
     passed."""
     _advance_time(DAY // 4)
 
-    (row,) = _table_rows(printed_by("portfolio", holder).split("Cost, value and gain")[0])
+    text = printed_by("portfolio", holder)
 
-    assert row[:4] == ["1", "RACK1", "300", "75.00 %"]
-    earned, claimed, claimable = (Decimal(cell[1:]) for cell in row[4:7])
+    row = table_rows(text)[1]
+    assert row[:5] == ["1", "RACK1", "300", "75.00%", "$0.00"]
+    earned = Decimal(row[5].removeprefix("$"))
     # The transactions add up to a minute.
     at_most = 675 * (DAY // 4 + 60) / DAY
     at_least = Decimal(675 * 6) / 28 - Decimal("0.01")
     assert at_least <= earned < at_most
-    assert claimed == 0
-    assert claimable == earned
+    assert f"Claimable: ${earned:.6f}  `claim(owner='{HOLDERS_ALIAS}')`" in text
+    rate, rest = map(Decimal, re.search(r"Streaming: \$(\S+) a second; \$(\S+)", text).groups())
+    assert Decimal(675) / (28 * 3_600) < rate <= Decimal(675) / DAY
+    assert 0 <= 675 - earned - rest <= Decimal("0.01")
 
 
 def test_portfolio__first_month_paid_in_advance__spreads_it_over_30_days(
@@ -204,7 +202,7 @@ def test_portfolio__first_month_paid_in_advance__spreads_it_over_30_days(
     pay_and_distribute(market.record, 1, 8_000 * USD, customer)
     _advance_time(2 * DAY)
 
-    (row,) = _table_rows(printed_by("portfolio", holder).split("Cost, value and gain")[0])
+    row = table_rows(printed_by("portfolio", holder))[1]
 
     hourly_cost = 8 * (0.25 + 0.7 * 1.3 * 0.0929)  # GPUs * (rate + kW * PUE * tariff)
     daily_rent = (1_000 + 8_000) / 30
@@ -216,8 +214,8 @@ def test_portfolio__address_alias_and_account__mean_the_same(printed_by, holder)
     for who in (holder, holder.address, holder.address.lower(), HOLDERS_ALIAS):
         text = printed_by("portfolio", who)
 
-        assert f"Portfolio of {holder.address}" in text
-        assert _table_rows(text)[0][:3] == ["1", "RACK1", "300"]
+        assert f"Shares of {holder.address}" in text
+        assert table_rows(text)[1][:3] == ["1", "RACK1", "300"]
 
 
 def test_portfolio__stranger__holds_nothing(printed_by, attacker):
@@ -243,8 +241,8 @@ def test_claim__holder__is_paid_and_can_see_it(printed_by, market, holder):
     assert f"cluster 1: $674.999999 paid to {holder.address}" in printed_by("claim", holder)
 
     assert market.system.stablecoin.balanceOf(holder) == 675 * USD - 1
-    claimed_column = 5
-    assert _table_rows(printed_by("portfolio", holder))[0][claimed_column] == "$674.99"
+    claimed_column = 4
+    assert table_rows(printed_by("portfolio", holder))[1][claimed_column] == "$674.999999"
     assert f"{holder.address} has no income to claim" in printed_by("claim", holder)
 
 
@@ -313,8 +311,7 @@ def test_claim__address_without_a_key_off_the_local_chain__asks_for_a_sender(
 def test_uptime__no_report_yet__says_when_measuring_begins(printed_by):
     text = printed_by("uptime", LIVE_CLUSTER)
 
-    assert ["availability", "–"] in _table_rows(text)
-    assert "No hour is final yet. The first measured hour begins" in text
+    assert text.startswith("RACK1 has no report yet.\nThe first measured hour begins")
 
 
 def test_uptime__an_hour_in_its_dispute_window__lists_it_as_waiting(
@@ -327,7 +324,7 @@ def test_uptime__an_hour_in_its_dispute_window__lists_it_as_waiting(
     text = printed_by("uptime", LIVE_CLUSTER)
 
     assert "waiting to become final" in text
-    assert _table_rows(text)[-1][1:3] == [str(first), "97.56 %"]
+    assert table_rows(text)[-1][1:3] == [str(first), "97.56%"]
 
 
 def test_uptime__three_reports__shows_totals_and_newest_hours_then_goes_stale(
@@ -341,35 +338,36 @@ def test_uptime__three_reports__shows_totals_and_newest_hours_then_goes_stale(
             reporters.report(epoch, Figures(LIVE_CLUSTER, billable=9_500 + epoch - first)),
         )
 
-    rows = _table_rows(printed_by("uptime", LIVE_CLUSTER, epochs=2))
+    text = printed_by("uptime", LIVE_CLUSTER, epochs=2)
 
+    rows = table_rows(text)
     totals = {row[0]: row[1] for row in rows if len(row) == 2}
     # 28,100 of 28,800 GPU-seconds an hour, and 9,501 of them billed on average: rounded down.
-    assert totals["availability"] == "97.56 %"
-    assert totals["utilisation"] == "65.97 %"
-    assert _table_rows(printed_by("clusters"))[0][6:8] == ["97.56 %", "65.97 %"]
-    assert totals["paid time"] == "32.98 %"
+    assert totals["uptime"] == "97.56%"
+    assert ["utilisation", "▅▅▅", "65.97%", "65.97%"] in rows
+    assert table_rows(printed_by("clusters"))[1][7:10] == ["up", "97.56%", "65.97%"]
+    assert totals["paid time"] == "32.98%"
     assert totals["energy, before PUE"] == "14.700 kWh"
     # The age depends on the speed of this machine.
-    assert re.fullmatch(r"\d+ s", totals["age of the reading"])
+    assert re.match(r"RACK1 is up. The reading is \d+ \w+ old.\n", text)
 
     # Only the two newest hours are listed.
-    hours = [row for row in rows if len(row) == 7]
+    _, *hours = [row for row in rows if len(row) == 7]
     assert [int(row[1]) for row in hours] == [first + 2, first + 1]
     start = datetime.fromtimestamp((first + 2) * 3_600, UTC)
     assert hours[0] == [
         f"{start:%Y-%m-%d %H:%M}",
         str(first + 2),
-        "97.56 %",
-        "65.97 %",
-        "32.99 %",  # 9,502 GPU-seconds billed
+        "97.56%",
+        "65.97%",
+        "32.99%",  # 9,502 GPU-seconds billed
         "2.63 GPU-h",
         "4.900 kWh",
     ]
 
     # Without further reports, the reading becomes stale.
     chain.mine(timestamp=end_of(first + 2) + 2 * DAY)
-    assert "2 days stale" in printed_by("uptime", LIVE_CLUSTER)
+    assert "RACK1 has had no report for 2 days" in printed_by("uptime", LIVE_CLUSTER)
 
 
 def test_uptime__paid_but_no_billable_time__is_not_known(printed_by, market, reporters):
@@ -380,14 +378,29 @@ def test_uptime__paid_but_no_billable_time__is_not_known(printed_by, market, rep
 
     text = printed_by("uptime", LIVE_CLUSTER)
 
-    rows = _table_rows(text)
+    rows = table_rows(text)
     assert ["paid time", "not reported"] in rows
-    assert [row[3:6] for row in rows if len(row) == 7] == [["65.97 %", "–", "–"]]
+    assert rows[-1][3:6] == ["65.97%", "–", "–"]
     assert "it is not known which busy time was paid" in " ".join(text.split())
 
 
+def test_uptime__dark_hours_after_a_good_one__says_first_since_when(
+    printed_by, market, reporters, holder
+):
+    first = int(market.system.registry.cluster(LIVE_CLUSTER).firstEpoch)
+    dark = Figures(LIVE_CLUSTER, available=0, busy=0, billable=0)
+    for epoch, figures in enumerate([Figures(LIVE_CLUSTER), dark, dark], start=first):
+        reporters.post_at(end_of(epoch), reporters.report(epoch, figures))
+
+    text = printed_by("uptime", LIVE_CLUSTER)
+
+    assert text.startswith(f"RACK1 has been DOWN since {utc(end_of(first))} (2 hours).")
+    assert ["uptime", "▇··", "0.00%", "32.52%"] in table_rows(text)
+    assert "  down 2 hours\n" in printed_by("portfolio", holder)
+
+
 def test_uptime__not_live__says_so(printed_by):
-    assert "The cluster is not live yet" in printed_by("uptime", PROPOSED_CLUSTER)
+    assert "Cluster 2 is not live yet" in printed_by("uptime", PROPOSED_CLUSTER)
 
 
 def test_inference__collected_twice__the_newest_first_with_root_and_transaction(
@@ -444,10 +457,40 @@ def test_use__an_alias__is_the_account_of_later_verbs(market, holder):
     assert f"You are {HOLDERS_ALIAS}, {holder.address}" in output.getvalue()
 
 
-def test_help__no_argument__lists_every_verb(printed_by, market):
-    listed = {row[0].partition("(")[0] for row in _table_rows(printed_by("help"))}
+def test_use__unknown_alias__says_who_you_still_are(printed_by):
+    assert printed_by("use", "TEST:1").endswith("You are still TEST::0.\n")
 
-    assert listed == set(InvestorConsole(market.record.directory).verbs())
+
+@pytest.mark.parametrize(
+    ("arguments", "fault"), [((), "needs a cluster"), ((1, 2, 3, 4), "takes fewer arguments")]
+)
+def test_verb__wrong_arguments__raises_one_line_with_the_example(printed_by, arguments, fault):
+    with pytest.raises(TypeError) as raised:
+        printed_by("uptime", *arguments)
+
+    assert raised.value._render_traceback_() == [f"uptime() {fault}, as in uptime(1)"]
+
+
+def test_claim__a_symbol__claims_from_that_cluster(market, holder):
+    _advance_time(2 * DAY)
+    console = InvestorConsole(market.record.directory, terminal_output(), HOLDERS_ALIAS)
+
+    console.verbs()["claim"]("RACK1")
+
+    assert market.system.stablecoin.balanceOf(holder) == 675 * USD - 1
+
+
+def test_portfolio__watched_in_a_pipe__prints_once(printed_by, holder):
+    assert printed_by("portfolio", holder, watch=True).count("Claimable") == 1
+
+
+def test_help__nobody_trades__suggests_only_an_offer_to_sell(market):
+    output = terminal_output()
+
+    InvestorConsole(market.record.directory, output, HOLDERS_ALIAS).verbs()["help"]()
+
+    trades = ["Trade", "offers('RACK1')", "sell('RACK1', 10, price=100)"]
+    assert trades in table_rows(Text.from_ansi(output.file.getvalue()).plain)
 
 
 def test_help__something_else__is_pythons(printed_by, capsys):

@@ -15,6 +15,8 @@ from rackstream.types import UINT32_MAX
 
 _PARALLEL_CALLS: Final = 256
 
+_PLAIN_SYMBOL: Final = re.compile("[A-Z][A-Z0-9-]{0,11}")
+
 
 class ClusterNames:
     """Finds the cluster that a text names. Digits are an id, unless only a symbol matches them.
@@ -56,16 +58,36 @@ class ClusterNames:
 
 async def read_symbols(registry: ClusterRegistry) -> dict[str, list[int]]:
     """Map each share's symbol and address, case-folded, to the ids of the clusters with it."""
+    return _ids_by_name(await _read_names(registry, await registry.cluster_count()))
 
+
+async def read_unique_symbols(registry: ClusterRegistry, max_clusters: int) -> dict[int, str]:
+    """Return each symbol that can stand for its cluster's id: a short word that names no other
+    cluster. With more than `max_clusters` clusters, there are none."""
+    count = await registry.cluster_count()
+    names = await _read_names(registry, count if count <= max_clusters else 0)
+    ids = _ids_by_name(names)
+    return {
+        cluster_id: name
+        for cluster_id, own_names in names.items()
+        for name in own_names
+        if _PLAIN_SYMBOL.fullmatch(name) and ids[name.casefold()] == [cluster_id]
+    }
+
+
+async def _read_names(registry: ClusterRegistry, count: int) -> dict[int, tuple[str, ...]]:
     async def names_of(cluster_id: int) -> tuple[str, ...]:
         share = (await registry.cluster(cluster_id)).share
         return (share, await ClusterShare(registry.client, share).symbol()) if share else ()
 
-    ids = range(1, await registry.cluster_count() + 1)
-    all_names = await map_concurrently(names_of, ids, _PARALLEL_CALLS)
+    ids = range(1, count + 1)
+    return dict(zip(ids, await map_concurrently(names_of, ids, _PARALLEL_CALLS), strict=True))
+
+
+def _ids_by_name(names: Mapping[int, tuple[str, ...]]) -> dict[str, list[int]]:
     found: dict[str, list[int]] = {}
-    for cluster_id, names in zip(ids, all_names, strict=True):
-        for name in names:
+    for cluster_id, own_names in names.items():
+        for name in own_names:
             found.setdefault(name.casefold(), []).append(cluster_id)
     return found
 

@@ -26,7 +26,7 @@ def describe_timing(*, is_rough: bool) -> str:
 def columns_of(periods: Sequence[Period]) -> dict[str, list[str]]:
     """Format the periods' figures by column. Lenders and debt appear only if there were any."""
     columns = {
-        "Availability": [_percent(period.gpu_time.availability_bps) for period in periods],
+        "Uptime": [_percent(period.gpu_time.availability_bps) for period in periods],
         "Utilisation": [_percent(period.gpu_time.utilisation_bps) for period in periods],
         "Rent per GPU-hour": [
             "–" if period.rent_usd6 is None else cents(period.rent_usd6) for period in periods

@@ -2,28 +2,27 @@
 
 from __future__ import annotations
 
-from rich.console import RenderableType
-
 from rackstream.features.history.messages import columns_of, describe_outages, describe_timing
 from rackstream.features.history.reader import History
 from rackstream.features.outlooks.messages import describe_trend
 from rackstream.features.outlooks.tables import delivery_parts
 from rackstream.formatting import cents, utc
+from rackstream.kit.cli.parts import Part
 from rackstream.kit.cli.tables import numbers, table_of
 
 
-def history_parts(history: History) -> list[RenderableType]:
+def history_parts(history: History) -> list[Part]:
     if not history.months:
         return [f"Cluster {history.cluster_id} has no history, because it has not gone live."]
     columns = columns_of(history.months)
     months = [utc(month.start)[:7] for month in history.months]
     # Two tables fit a terminal of 80 columns.
-    results = ["Availability", "Utilisation", "Rent per GPU-hour", "Income per share", "Debt"]
+    results = ["Uptime", "Utilisation", "Rent per GPU-hour", "Income per share", "Debt"]
     titles = {
         f"History of cluster {history.cluster_id}": [name for name in columns if name in results],
         "Where the income went": [name for name in columns if name not in results],
     }
-    parts: list[RenderableType] = []
+    parts: list[Part] = []
     for title, names in titles.items():
         table = table_of(title, "month (UTC)")
         numbers(table, *(name[0].lower() + name[1:] for name in names))

@@ -9,13 +9,11 @@ from datetime import UTC, datetime
 from decimal import Decimal
 from typing import Final
 
-from rich.table import Table
-
 from rackstream.domain.signing.codec import to_hex
 from rackstream.features.holders.reader import Holder, Register
 from rackstream.features.shares.messages import describe_ownership
 from rackstream.formatting import LAST_DATE, UNIT, cents, counted, share_count, shares, utc
-from rackstream.kit.cli.tables import numbers, table_of
+from rackstream.kit.cli.tables import Table, numbers, table_of
 from rackstream.tables.workbook import workbook_of
 
 MAX_SHOWN: Final = 50

@@ -6,9 +6,11 @@ summaries show the last day, which takes equally long to read at any age of the 
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from typing import Final, NamedTuple
 
 from rackstream.chain.platform import Platform
+from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.features.income.reader import final_hours
 from rackstream.formatting import percent
 from rackstream.types import BPS
@@ -23,6 +25,13 @@ class Utilisation(NamedTuple):
     busy_gpu_seconds: int
     contracted_gpu_seconds: int
 
+    @classmethod
+    def of(cls, hours: Collection[ClusterFigures]) -> Utilisation:
+        return cls(
+            busy_gpu_seconds=sum(hour.busy_gpu_seconds for hour in hours),
+            contracted_gpu_seconds=sum(hour.contracted_gpu_seconds for hour in hours),
+        )
+
     @property
     def bps(self) -> int | None:
         contracted = self.contracted_gpu_seconds
@@ -33,8 +42,4 @@ class Utilisation(NamedTuple):
 
 
 async def recent_utilisation(platform: Platform, cluster_id: int) -> Utilisation:
-    hours = (await final_hours(platform, cluster_id, RECENT_HOURS)).values()
-    return Utilisation(
-        busy_gpu_seconds=sum(hour.busy_gpu_seconds for hour in hours),
-        contracted_gpu_seconds=sum(hour.contracted_gpu_seconds for hour in hours),
-    )
+    return Utilisation.of((await final_hours(platform, cluster_id, RECENT_HOURS)).values())

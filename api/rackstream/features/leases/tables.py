@@ -4,12 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from rich.table import Table
-
 from rackstream.chain.views import Block
 from rackstream.features.leases.reader.price_index import GpuPrice
 from rackstream.formatting import price, units, utc
-from rackstream.kit.cli.tables import numbers, table_of, text_cell
+from rackstream.kit.cli.tables import Table, numbers, table_of, text_cell
 
 
 def prices_table(block: Block, prices: Sequence[GpuPrice]) -> Table:

@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
-from rich.table import Table
-
 from rackstream.domain.revenue.debt_service import DebtService
 from rackstream.features.income.messages import describe_booking
 from rackstream.features.loans.messages.loans import (
@@ -18,7 +16,8 @@ from rackstream.features.loans.messages.loans import (
 )
 from rackstream.features.loans.reader.loans import LoansReading
 from rackstream.formatting import UNIT, dollars, percent, utc
-from rackstream.kit.cli.tables import money, numbers, table_of, text_cell
+from rackstream.kit.cli.parts import Details, Part
+from rackstream.kit.cli.tables import Table, money, numbers, table_of, text_cell
 from rackstream.types import BPS
 
 _RATIOS: Final = (
@@ -31,6 +30,7 @@ def loans_table(readings: Sequence[LoansReading], failures: Mapping[int, str]) -
     """Tabulate all loans. `failures` has the reason for each cluster that cannot be read."""
     table = table_of("Loans", "cluster", "rank", "loan", "state")
     numbers(table, "annual interest", "lent", "owed", "days behind")
+    table.optional = ("loan",)
     for reading in readings:
         for rank, loan in enumerate(reading.loans, start=1):
             table.add_row(
@@ -43,12 +43,12 @@ def loans_table(readings: Sequence[LoansReading], failures: Mapping[int, str]) -
                 money(loan.unpaid_principal_usd6 if reading.is_retired else loan.debt_usd6),
                 "–" if reading.is_retired else str(loan.late_days),
             )
-    for cluster_id, reason in failures.items():
-        table.add_row(str(cluster_id), "–", text_cell(f"cannot be read: {reason}"))
-    return table if table.row_count else "No cluster has a loan."
+    remarks = [f"Cluster {key} cannot be read: {reason}" for key, reason in failures.items()]
+    table.caption = "\n".join(map(text_cell, remarks))
+    return table if table.row_count or remarks else "No cluster has a loan."
 
 
-def loan_details(reading: LoansReading, now: int) -> Iterator[Table | str]:
+def loan_details(reading: LoansReading, now: int) -> Iterator[Part]:
     """Yield tables and lines that show the cluster's debt ratios, then each loan's schedule."""
     if not reading.is_retired:
         yield _coverage_table(reading)
@@ -61,9 +61,10 @@ def loan_details(reading: LoansReading, now: int) -> Iterator[Table | str]:
         if loan.state.lent_usd6:
             owed = "" if reading.is_retired else f", still owed {dollars(loan.debt_usd6)}"
             yield f"  paid {dollars(loan.paid_usd6)}{owed}; {describe_status(reading, loan)}"
-            yield _schedule_table(f"Schedule of loan {rank}", loan.service)
+            yield Details(_schedule_table(f"Schedule of loan {rank}", loan.service))
         elif now < loan.state.starts_at:
-            yield _schedule_table(f"Schedule of loan {rank} if all is lent", in_full(loan))
+            title = f"Schedule of loan {rank} if all is lent"
+            yield Details(_schedule_table(title, in_full(loan)))
     yield from map(str, reading.promises)
 
 

@@ -13,7 +13,7 @@ from rackstream.chain.contracts.totals import supplier_funds
 from rackstream.chain.plan import NEXT_BLOCK, Plan, Step, Summary, rechecked, unrepeated
 from rackstream.chain.platform import Platform
 from rackstream.domain.telemetry.epochs import epoch_end
-from rackstream.domain.terms import grave_risk
+from rackstream.domain.terms import grave_risk, restatement
 from rackstream.errors import Conflict, ContractReverted, TransactionRefused, UnknownCluster
 from rackstream.features.offerings.contract import Offering, OfferingState, Vehicle
 from rackstream.features.offerings.lost_wallets import (
@@ -110,7 +110,7 @@ async def subscribe(
     ]
     if attestation:
         lock_up = sheet.own_lock_up(attestation)
-        terms.append(lock_up)
+        terms.append(restatement(lock_up))
         facts.append(("Lock-up", lock_up))
     terms += (promise.order_term for promise in found.promises.holders)
     if investor != sender:

@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 from rackstream.chain.platform import Platform
 from rackstream.domain.revenue.debt_service import first_floor_up
 from rackstream.features.clusters.offering_terms import LoanLimits
-from rackstream.features.offerings.terms import Term
+from rackstream.features.offerings.terms import KeptPromise, NotPromised, Term
 from rackstream.features.platform.known_issues import BEFORE_0_7
 from rackstream.formatting import dollars, price, utc
 
@@ -261,18 +261,19 @@ def promises_of(release: str | None, figures: Figures) -> Promises:
         return Promises(_UNKNOWN, _UNKNOWN, _UNKNOWN)
     terms = []
     for number, promise in enumerate(PROMISES, start=1):
-        term = Term(f"{number}. {promise.title}", f"{promise.text} {figures.of(number)}".rstrip())
+        text = f"{promise.text} {figures.of(number)}".rstrip()
+        term: Term = KeptPromise(f"{number}. {promise.title}", text)
         if risk := _risk_of(number, release, figures):
             term = Term(f"Lacks promise {number}, “{promise.title}”", risk, is_risk=True)
         terms.append((promise.parties, term))
     for safeguard in SAFEGUARDS:
-        term = Term(safeguard.title, safeguard.text)
+        term = KeptPromise(safeguard.title, safeguard.text)
         if release in WITHOUT_SAFEGUARDS or not figures.has_safeguards:
             term = Term(
                 f"Lacks promised safeguard “{safeguard.title}”", safeguard.without, is_risk=True
             )
         terms.append((safeguard.parties, term))
-    terms += [(party, Term("Not promised", text)) for party, text in NOT_PROMISED.items()]
+    terms += [(party, NotPromised("Not promised", text)) for party, text in NOT_PROMISED.items()]
     changes = dict(_WITH_SHORT_MARGIN) if release in BEFORE_0_7 else {}
     if figures.blocks_everywhere:
         changes |= _WITH_BLOCKS

@@ -4,24 +4,24 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from rich.table import Table
-
+from rackstream.features.income.tables import cluster_name
 from rackstream.features.offerings.messages import OfferingPage, describe_state
 from rackstream.features.offerings.terms import Term
 from rackstream.formatting import counted, price, utc
-from rackstream.kit.cli.tables import numbers, table_of, text_cell
+from rackstream.kit.cli.tables import Table, facts_of, numbers, table_of, text_cell
 
 
 def offerings_table(offerings: Sequence[OfferingPage]) -> Table:
-    table = table_of("Offerings", "cluster", "share", "state", "closes")
+    table = table_of("Offerings", "id", "share", "state", "closes (UTC)")
     numbers(table, "price", "subscribed", "needed", "at most")
+    table.optional = ("at most",)
     for offering in offerings:
         terms = offering.reading.terms
         table.add_row(
             str(offering.reading.cluster_id),
-            text_cell(offering.cluster.name),
+            text_cell(cluster_name(offering.cluster.reading)),
             _state(offering),
-            utc(terms.closes_at),
+            utc(terms.closes_at).removesuffix(" UTC"),
             price(terms.price_usd6),
             f"{offering.reading.totals.subscribed_shares:,}",
             f"{terms.soft_cap_shares:,}",
@@ -33,7 +33,7 @@ def offerings_table(offerings: Sequence[OfferingPage]) -> Table:
 def facts_table(offering: OfferingPage, terms: Sequence[Term]) -> Table:
     totals = offering.reading.totals
     title = f"Offering of cluster {offering.reading.cluster_id}: {text_cell(offering.cluster.name)}"
-    table = table_of(title, "property", "value")
+    table = facts_of(title)
     for row in (
         ("state", _state(offering)),
         *((term.name.lower(), term.text) for term in terms),

@@ -17,9 +17,8 @@ from rackstream.kit.cli.options import CLUSTER_ID, InputFile, json_option, token
 from rackstream.types import EPOCH_SECONDS
 
 if TYPE_CHECKING:
-    from rich.console import RenderableType
-
     from rackstream.features.clusters.outlook import Outlook
+    from rackstream.kit.cli.parts import Part
     from rackstream.kit.cli.run import Run
 
 
@@ -95,14 +94,16 @@ def _write_accounts(outlook: Outlook, path: Path | None) -> list[str]:
     return [f"{written} {REPAID_SOONER}" if case.is_repaid_sooner else written]
 
 
-def _print(document: object, parts: Sequence[RenderableType], *, is_json: bool) -> None:
+def _print(document: object, parts: Sequence[Part], *, is_json: bool) -> None:
+    from rich.console import Console
+
     from rackstream.kit.cli.json_output import plain
-    from rackstream.kit.cli.tables import standard_output
+    from rackstream.kit.cli.screen import Screen
 
     if is_json:
         click.echo(json.dumps(plain(document), indent=2))
     else:
-        standard_output().print(*parts, sep="\n", highlight=False)
+        Screen(Console()).print(*parts)
 
 
 class _OutlookVerb(Verb[...]):

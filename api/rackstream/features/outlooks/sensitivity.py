@@ -7,13 +7,13 @@ from dataclasses import dataclass
 from typing import Final
 
 from pydantic import Field
-from rich.console import RenderableType
 
 from rackstream.domain.revenue.outlook.case import Case
 from rackstream.domain.terms import grave_risk
 from rackstream.errors import InvalidInput, Oversized
 from rackstream.features.clusters.outlook import NO_ADVICE, Outlook, name_of, return_of
 from rackstream.formatting import UNIT, price
+from rackstream.kit.cli.parts import Part
 from rackstream.kit.cli.tables import numbers, table_of
 from rackstream.kit.units import PERCENT
 from rackstream.schemas import BigInteger, Row
@@ -71,7 +71,7 @@ class Grid:
     def title(self) -> str:
         return f"Holders’ annual return. {name_of(self.outlook.middle_case)}."
 
-    def parts(self) -> list[RenderableType]:
+    def parts(self) -> list[Part]:
         """Format the grid for a terminal. A wide one shows evenly spaced columns."""
         step = -(-len(self.cases[0]) // _MAX_PRINTED)
         table = table_of(self.title, "rent today")
@@ -79,7 +79,7 @@ class Grid:
         numbers(table, *(f"{PERCENT.show(bps)} sold" for bps in sold))
         for cases in self.cases:
             table.add_row(price(cases[0].assumed.rent_usd6), *map(_cell, cases[::step]))
-        parts: list[RenderableType] = [table]
+        parts: list[Part] = [table]
         if any(case.default_month for cases in self.cases for case in cases):
             parts.append("* A loan defaults.  ** Lenders lose money too.")
         if step > 1:

@@ -4,21 +4,19 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from rich.console import RenderableType
-from rich.table import Table
-
 from rackstream.domain.terms import grave_risk
 from rackstream.features.clusters.outlook import NO_ADVICE, STAKE_USD6, Outlook
 from rackstream.features.outlooks.messages import case_rows, describe_trend, payer_rows, period_of
 from rackstream.formatting import dollars
-from rackstream.kit.cli.tables import numbers, table_of
+from rackstream.kit.cli.parts import Part
+from rackstream.kit.cli.tables import Table, facts_of, numbers, table_of
 
 if TYPE_CHECKING:
     from rackstream.features.outlooks.delivery import Delivery
     from rackstream.features.outlooks.reader import Prospects
 
 
-def outlook_parts(outlook: Outlook, trend_bps: int | None = None) -> list[RenderableType]:
+def outlook_parts(outlook: Outlook, trend_bps: int | None = None) -> list[Part]:
     if outlook.missing:
         return [outlook.missing]
     table = table_of(f"If I invest {dollars(STAKE_USD6, decimals=0)}", "")
@@ -30,7 +28,7 @@ def outlook_parts(outlook: Outlook, trend_bps: int | None = None) -> list[Render
     return [table, *warning, f"{outlook.premise}.", *trend, *outlook.remarks, NO_ADVICE]
 
 
-def delivery_parts(delivery: Delivery | None) -> list[RenderableType]:
+def delivery_parts(delivery: Delivery | None) -> list[Part]:
     if delivery is None:
         return []
     table = table_of("Forecast and actual", "figure", "period")
@@ -41,10 +39,10 @@ def delivery_parts(delivery: Delivery | None) -> list[RenderableType]:
 
 
 def payers_table(found: Prospects) -> Table:
-    table = table_of(f"Who paid in {period_of(found)}", "figure", "value", "")
-    for row in payer_rows(found):
-        table.add_row(*row)
+    table = facts_of(f"Who paid in {period_of(found)}")
+    for name, value, explanation in payer_rows(found):
+        table.add_row(name, f"{value}  [dim]{explanation}[/dim]" if explanation else value)
     table.add_section()
     for office, accounts in found.offices.items():
-        table.add_row(office.capitalize(), "", "\n".join(accounts) or "nobody")
+        table.add_row(office.capitalize(), "\n".join(accounts) or "nobody")
     return table

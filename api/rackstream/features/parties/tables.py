@@ -4,13 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from rich.table import Table
 from rich.text import Text
 
 from rackstream.domain.terms import grave_risk
 from rackstream.features.parties.messages import namesake_warning, record_rows
 from rackstream.features.parties.reader import Party
-from rackstream.kit.cli.tables import numbers, table_of
+from rackstream.kit.cli.tables import Table, numbers, table_of
 
 
 def party_tables(parties: Sequence[Party]) -> Iterator[Table | str]:

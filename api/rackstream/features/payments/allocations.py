@@ -6,13 +6,11 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
-from rich.table import Table
-
 from rackstream.chain.contracts import DecodedEvent, InferencePayments
 from rackstream.chain.platform import Platform
 from rackstream.domain.signing.codec import to_hex
 from rackstream.formatting import price
-from rackstream.kit.cli.tables import numbers, table_of
+from rackstream.kit.cli.tables import Table, numbers, table_of
 from rackstream.types import Address
 
 
@@ -71,13 +69,15 @@ async def _royalty_of(payments: InferencePayments, allocated: DecodedEvent) -> i
 
 def allocations_table(cluster_id: int, allocations: Sequence[Allocation]) -> Table:
     title = f"Last {len(allocations)} payments for inference to cluster {cluster_id}"
-    table = table_of(title, "time (UTC)", "transaction", "gateway, receipts root")
+    table = table_of(title, "time (UTC)", "transaction", "gateway", "receipts root")
     numbers(table, "income", "royalties", "platform's fee")
+    table.optional = ("gateway", "receipts root")
     for row in allocations:
         table.add_row(
             f"{datetime.fromtimestamp(row.at, UTC):%Y-%m-%d %H:%M:%S}",
             row.transaction,
-            f"{row.gateway}\n[dim]{row.receipts_root}[/dim]",
+            row.gateway,
+            row.receipts_root,
             *map(price, (row.income_usd6, row.royalty_usd6, row.fee_usd6)),
         )
     return table

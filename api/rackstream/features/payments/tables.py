@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from fractions import Fraction
 
-from rich.table import Table
-
 from rackstream.domain.revenue.payment_trace import (
     EVENTS,
     PLACES,
@@ -14,13 +12,13 @@ from rackstream.domain.revenue.payment_trace import (
 )
 from rackstream.domain.signing.codec import to_hex
 from rackstream.formatting import fine_dollars, units, utc
-from rackstream.kit.cli.tables import numbers, table_of, text_cell
+from rackstream.kit.cli.tables import Table, facts_of, numbers, table_of, text_cell
 
 
 def trace_tables(trace: PaymentTrace) -> list[Table]:
     """Build tables of a traced payment: the request, its events, and where the money is now."""
     receipt = trace.receipt
-    facts = table_of(f"Request {receipt.id.hex()}", "property", "value")
+    facts = facts_of(f"Request {receipt.id.hex()}")
     for name, value in (
         ("charge", fine_dollars(Fraction(receipt.charge_usd6), 6)),
         ("time", utc(receipt.served_at)),

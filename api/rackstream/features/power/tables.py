@@ -4,12 +4,10 @@ from __future__ import annotations
 
 from itertools import groupby
 
-from rich.table import Table
-
 from rackstream.features.power.reader import PowerBill, kilowatt_hours, period_of
 from rackstream.features.power.schemas import CurtailmentJson
 from rackstream.formatting import dollars, exact_dollars, price, utc
-from rackstream.kit.cli.tables import numbers, table_of
+from rackstream.kit.cli.tables import Table, numbers, table_of
 from rackstream.types import EPOCH_SECONDS
 
 

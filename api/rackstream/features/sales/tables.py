@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-from rich.console import RenderableType
 from rich.text import Text
 
 from rackstream.features.income.statements.lines import describe_days
 from rackstream.features.sales import messages
 from rackstream.features.sales.reader import SalesReading
 from rackstream.formatting import cents
+from rackstream.kit.cli.parts import Part
 from rackstream.kit.cli.tables import money, numbers, table_of
 
 
-def sales_tables(found: SalesReading) -> list[RenderableType]:
+def sales_tables(found: SalesReading) -> list[Part]:
     sales = found.sales
     period = describe_days(sales.days)
     if not sales.rows and not sales.received_usd6:

@@ -11,11 +11,10 @@ from rackstream.kit.cli.options import SHARES, SixDecimals, Wallet, again_option
 from rackstream.types import Address, ClusterId
 
 if TYPE_CHECKING:
-    from rich.console import RenderableType
-
     from rackstream.chain.plan import Plan
     from rackstream.features.share_loans.contract import ShareLoanId
     from rackstream.features.share_loans.plans.context import ShareLoanContext
+    from rackstream.kit.cli.parts import Part
     from rackstream.kit.cli.run import Run
 
 share_loan = Noun(
@@ -55,7 +54,7 @@ async def list_loans(run: Run, cluster_id: int) -> None:
         "offers": [schemas.listed_offer(offer) for offer in offers],
         "shareLoans": [schemas.listed_loan(position) for position in positions],
     }
-    parts: list[RenderableType] = []
+    parts: list[Part] = []
     if offers:
         parts.append(tables.offers_table(cluster_id, offers))
     else:

@@ -5,15 +5,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from rich.table import Table
-
 from rackstream.features.share_loans.messages import describe_event, describe_phase, rate
 from rackstream.features.share_loans.reader.positions import FundedLoanOffer, LoanPosition
 from rackstream.features.share_loans.reader.share_value import ShareValue
 from rackstream.features.trades.messages import estimate
 from rackstream.features.trades.reader import short_id
 from rackstream.formatting import price, shares, utc
-from rackstream.kit.cli.tables import money, numbers, table_of
+from rackstream.kit.cli.tables import Table, money, numbers, table_of
 
 ENTRIES_SHOWN: Final = 30
 

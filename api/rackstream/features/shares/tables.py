@@ -4,11 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from rich.table import Table
-
 from rackstream.features.shares.reader import Pledge
 from rackstream.formatting import shares, utc
-from rackstream.kit.cli.tables import numbers, table_of
+from rackstream.kit.cli.tables import Table, numbers, table_of
 from rackstream.types import Address
 
 

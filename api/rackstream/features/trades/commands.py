@@ -19,10 +19,9 @@ from rackstream.kit.cli.options import (
 from rackstream.option_names import option, uses_keywords
 
 if TYPE_CHECKING:
-    from rich.console import RenderableType
-
     from rackstream.chain.plan import Plan
     from rackstream.features.trades.plans.planner import TradePlanner
+    from rackstream.kit.cli.parts import Part
     from rackstream.kit.cli.run import Run
     from rackstream.types import Address
 
@@ -72,7 +71,7 @@ async def list_market(
         "offers": [schemas.listed_offer(offer) for offer in offers],
         "trades": [schemas.listed_trade(done) for done in trades],
     }
-    parts: list[RenderableType] = []
+    parts: list[Part] = []
     if with_offers:
         sales = [offer for offer in offers if offer.terms.is_sale]
         bids = [offer for offer in offers if not offer.terms.is_sale]

@@ -9,7 +9,7 @@ from typing import Final
 from rackstream.chain.contracts import DecodedEvent
 from rackstream.chain.explain import HOW_TO_APPLY, Reverts
 from rackstream.chain.plan import Summary
-from rackstream.domain.terms import Risk, grave_risk
+from rackstream.domain.terms import Risk, grave_risk, restatement
 from rackstream.errors import Conflict
 from rackstream.features.trades.contract import ShareOffer
 from rackstream.features.trades.orders import Order, Take, average_of, cost_of, units_of
@@ -143,7 +143,7 @@ def describe_order(order: Order, takes: Sequence[Take]) -> str:
     verb = "buy" if order.is_purchase else "sell"
     units = units_of(takes)
     usd6 = cost_of(takes)
-    return (
+    return restatement(
         f"In total you {verb} {share_count(units)} for"
         f" {cents(usd6)}, at an average of {price(average_of(units, usd6))} per share."
     )

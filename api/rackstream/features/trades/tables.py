@@ -2,49 +2,57 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
-from rich.table import Table
+from collections.abc import Iterator, Sequence
 
 from rackstream.features.trades.reader import CoveredOffer, ShareTrade, short_id
 from rackstream.features.trades.yields import PricedCluster
 from rackstream.formatting import duration, percent, price, shares, utc
-from rackstream.kit.cli.tables import numbers, table_of
+from rackstream.kit.cli.tables import Table, numbers, table_of
 from rackstream.types import BPS, DAY_SECONDS, EPOCH_SECONDS
 
 
 def offers_table(cluster_id: int, offers: Sequence[CoveredOffer]) -> Table | str:
     if not offers:
         return f"Cluster {cluster_id} has no open offers."
-    table = table_of(f"Offers of cluster {cluster_id}")
-    # Never wrap an id, because it could then not be copied.
-    table.add_column("offer", no_wrap=True)
-    numbers(table, "maker", "shares", "price")
-    table.add_column("terms", overflow="fold")
+    table = table_of(f"Offers of cluster {cluster_id}", "offer", "maker", "side")
+    numbers(table, "shares", "price")
+    table.add_column("until (UTC)")
+    table.optional = ("maker", "until (UTC)")
+    remarks = []
     for offer in offers:
         terms = offer.terms
-        notes = [f"by {terms.maker}", f"until {utc(terms.expires_at)}"]
-        if terms.reserved_for:
-            notes.append(f"only for {terms.taker}")
-        if terms.min_shares:
-            notes.append(f"at least {shares(min(terms.min_shares, offer.left))}")
-        if offer.covered < offer.left:
-            notes.append(f"[bold]{shares(offer.covered)} can be taken now[/bold]")
-        side = "sells" if terms.is_sale else "buys"
         table.add_row(
-            short_id(offer.id), side, shares(offer.left), price(terms.price_usd6), "\n".join(notes)
+            short_id(offer.id),
+            terms.maker,
+            "sells" if terms.is_sale else "buys",
+            shares(offer.left),
+            price(terms.price_usd6),
+            utc(terms.expires_at).removesuffix(" UTC"),
         )
+        if limits := "; ".join(_limits(offer)):
+            remarks.append(f"{short_id(offer.id)}: {limits}.")
+    table.caption = "\n".join(remarks)
     return table
+
+
+def _limits(offer: CoveredOffer) -> Iterator[str]:
+    terms = offer.terms
+    if terms.reserved_for:
+        yield f"only for {terms.taker}"
+    if terms.min_shares:
+        yield f"at least {shares(min(terms.min_shares, offer.left))}"
+    if offer.covered < offer.left:
+        yield f"[bold]{shares(offer.covered)} can be taken now[/bold]"
 
 
 def trades_table(cluster_id: int, trades: Sequence[ShareTrade]) -> Table | str:
     if not trades:
         return f"Cluster {cluster_id} has no trades."
-    table = table_of(f"Trades of cluster {cluster_id}", "time", "seller, buyer")
+    table = table_of(f"Trades of cluster {cluster_id}", "time (UTC)", "seller", "buyer")
     numbers(table, "shares", "price", "paid")
     for trade in trades:
         amounts = shares(trade.shares), price(trade.price_usd6), price(trade.amount_usd6)
-        table.add_row(utc(trade.time), f"{trade.seller}\n{trade.buyer}", *amounts)
+        table.add_row(utc(trade.time).removesuffix(" UTC"), trade.seller, trade.buyer, *amounts)
     return table
 
 

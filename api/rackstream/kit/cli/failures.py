@@ -32,13 +32,25 @@ def reported() -> Iterator[Report]:
     try:
         yield report
     except click.ClickException as error:
-        error.message = report.complete(printable(redacted(error.message)))
+        error.message = _fitted(report.complete(printable(redacted(error.message))))
         raise
     except Exception as error:
         message = describe_failure(error)
         if message is None:
             raise
-        raise click.ClickException(report.complete(printable(message))) from error
+        raise click.ClickException(_fitted(report.complete(printable(message)))) from error
+
+
+def _fitted(message: str) -> str:
+    """Break an error's lines for a terminal. Click puts a label before the first one."""
+    if not sys.stderr.isatty():
+        return message
+    from rich.console import Console
+
+    from rackstream.kit.cli.screen import Screen
+
+    label = "Error: "
+    return Screen(Console(stderr=True)).text([label + message]).plain[len(label) :]
 
 
 def describe_failure(error: BaseException) -> str | None:

@@ -76,7 +76,7 @@ def test_pledges__encumbered_assigned_and_released__are_shown(
     share = recorded_scenario.system.share_at(recorded_scenario.system.registry.cluster(1).share)
     share.assignIncome(taker, SHARE, payee, sender=holder)
     table = printed_by("pledges", holder.address)
-    assert re.search(rf"│ 1 +│ {taker.address} │ released +│ {payee.address} │ +2\.5 │ +1 │", table)
+    assert re.search(rf"1 +{taker.address}  released +{payee.address} +2\.5 +1\n", table)
 
     # Unclear amounts are refused.
     assert "amount is 'many', expected" in printed_by(
@@ -109,7 +109,7 @@ def test_encumber__at_a_terminal__asks_unless_told_yes(printed_by, holder, keepe
 def test_encumber__until_a_date__is_shown_with_it(printed_by, holder, keeper):
     printed_by("encumber", 1, keeper, amount=10, who=holder, until="2199-03-31T12:00")
 
-    assert "│ 2199-03-31 12:00 UTC │ the owner │" in printed_by("pledges", holder)
+    assert "2199-03-31 12:00 UTC  the owner" in printed_by("pledges", holder)
     assert "expected a date in UTC" in printed_by(
         "encumber", 1, keeper, amount=1, who=holder, until="tomorrow"
     )

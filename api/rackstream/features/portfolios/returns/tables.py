@@ -4,30 +4,30 @@ from __future__ import annotations
 
 from typing import Final
 
-from rich.console import RenderableType
-
 from rackstream.features.portfolios.returns.investment import InvestorRole
 from rackstream.features.portfolios.returns.schemas import ReturnsAnswer
 from rackstream.formatting import cents, dollars, nearest_cent, short, utc, yearly
 from rackstream.kit.cli.accounts import alias_of
+from rackstream.kit.cli.parts import Part
 from rackstream.kit.cli.tables import numbers, table_of
 
 _IN_DEFAULT: Final = "A loan is in default. The return depends on what the hardware sells for."
 
 
-def returns_tables(found: ReturnsAnswer) -> list[RenderableType]:
+def returns_tables(found: ReturnsAnswer) -> list[Part]:
     if not found.rows:
         return [f"No investment in cluster {found.cluster_id} was found."]
     title = f"Returns in cluster {found.cluster_id}, as of {utc(found.block.time)}"
     table = table_of(title, "owner", "role")
     numbers(table, "invested", "received", "value", "annual return")
     table.add_column("valued at")
+    table.optional = ("valued at",)
     names_by_note: dict[str, list[str]] = {}
     for row in found.rows:
         name = alias_of(row.owner) or short(row.owner)
         amounts = (row.invested_usd6, row.received_usd6, row.value_usd6)
         table.add_row(
-            name,
+            row.owner,
             f"{row.role}, in default" if row.is_in_default else row.role,
             *("–" if usd6 is None else dollars(nearest_cent(usd6)) for usd6 in amounts),
             "–" if row.irr_bps is None else yearly(row.irr_bps),
@@ -43,5 +43,8 @@ def returns_tables(found: ReturnsAnswer) -> list[RenderableType]:
     return [
         table,
         "The annual return is the IRR. Income counts when it was earned, whether claimed or not.",
-        *(f"{', '.join(names)}: {note}" for note, names in names_by_note.items()),
+        *(
+            note if len(names) == len(found.rows) > 1 else f"{', '.join(names)}: {note}"
+            for note, names in names_by_note.items()
+        ),
     ]

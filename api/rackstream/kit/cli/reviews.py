@@ -1,0 +1,61 @@
+"""Lays out an order's review for one screen of a terminal. Risks are never left out."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from rich.text import Text
+
+from rackstream.chain.plan import Plan
+from rackstream.domain.terms import OrderTerm, TermKind, of_kind
+from rackstream.formatting import cents, counted, one_line
+from rackstream.kit.cli.look import Look
+from rackstream.kit.cli.parts import Fact, Part
+from rackstream.kit.review import Review
+
+
+def brief_review(plan: Plan, signer: str, look: Look) -> Iterator[Part]:
+    """`signer` says as whom and where the order is signed. The most important parts come last,
+    because they stay in view beside the question."""
+    review = Review.of(plan)
+    if offered := of_kind(TermKind.OFFERED, review.details):
+        yield from _aligned([(term.label, term.text) for term in offered])
+        yield ""
+    summary = review.summary
+    title = f"{summary.title}: {cents(summary.usd6)}, as" if summary else "As"
+    yield Text(look.worded(one_line(f"{title} {signer}")), "bold")
+    if summary:
+        yield from _aligned([(f"  {name}", value) for name, value in summary.facts])
+    details = [_line(term, review) for term in review.details if not _is_shown_apart(term)]
+    yield from (f"  {line}" for line in details if not isinstance(line, Fact))
+    if protected := _protected(plan, review):
+        yield Fact("Protected", protected)
+    yield from (line for line in details if isinstance(line, Fact))
+    yield from (_line(risk, review) for risk in review.risks)
+
+
+def _is_shown_apart(term: str) -> bool:
+    kinds = (TermKind.OFFERED, TermKind.KEPT_PROMISE, TermKind.RESTATEMENT)
+    return isinstance(term, OrderTerm) and term.kind in kinds
+
+
+def _aligned(facts: Sequence[tuple[str, str]]) -> Iterator[Fact]:
+    columns = max((len(label) for label, _ in facts), default=0)
+    return (Fact(label.ljust(columns), one_line(text)) for label, text in facts)
+
+
+def _line(term: str, review: Review) -> str:
+    if isinstance(term, OrderTerm) and term.label:
+        return Fact.of(term, names_cluster=review.names_clusters)
+    line = one_line(term)
+    return Fact("Warning", line, colour="red") if term in review.risks else line
+
+
+def _protected(plan: Plan, review: Review) -> str:
+    """Name the protections and count the kept promises, with the command that prints them."""
+    names = list(map(review.heading_of, review.protections))
+    if promises := of_kind(TermKind.KEPT_PROMISE, review.details):
+        noun = "loan" if plan.party == "lenders" else "offering"
+        commands = (f"`rackstream {noun} view {cluster_id}`" for cluster_id in plan.invests_in)
+        names.append(f"{counted(len(promises), 'promise')}: {' '.join(commands)}")
+    return "; ".join(names)
