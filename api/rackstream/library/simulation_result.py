@@ -6,11 +6,10 @@ from datetime import datetime
 from pathlib import Path
 from typing import Any
 
-from rich.console import RenderableType
-
 from rackstream.errors import ConfigurationError
 from rackstream.formatting import counted, dollars, one_line, price, utc
 from rackstream.kit.cli.json_output import plain
+from rackstream.kit.cli.parts import Part
 from rackstream.library.days import Day, totals_table
 from rackstream.library.results import NEEDS_MATPLOTLIB, Printout
 from rackstream.library.shortcut_result import ShortcutResult
@@ -58,6 +57,7 @@ class Simulation(SimulatedDay, ShortcutResult):
     streaming_usd6: BigInteger
     unpaid_operator_usd6: BigInteger
     default_began: datetime | None = None
+    sells_tokens: bool = False
     warnings: list[str]
     days: list[SimulatedDay]
 
@@ -81,13 +81,13 @@ class Simulation(SimulatedDay, ShortcutResult):
 
     @property
     def printout(self) -> Printout:
-        table = totals_table(self)
+        table = totals_table(self, "income from tokens" if self.sells_tokens else "income")
         table.add_row("one share got", price(self.per_share_usd6))
         if self.coverage_bps is not None:
             table.add_row("debt service coverage", f"{self.coverage_bps // 100 / 100:,.2f}×")
         if self.debt_usd6 or self.lenders_usd6:
             table.add_row("debt at the end", dollars(self.debt_usd6))
-        parts: list[RenderableType] = [f"{one_line(self.name)}, simulated from {self._period}"]
+        parts: list[Part] = [f"{one_line(self.name)}, simulated from {self._period}"]
         if self.warnings:
             parts.append(f"See {counted(len(self.warnings), 'warning')} above, or in `warnings`.")
         parts.append(table)
