@@ -34,6 +34,7 @@ VERB_OF_COMMAND: Final = {
     "loan view": "loan",
     "offering unsubscribe": "unsubscribe",
     "offering view": "offering",
+    "portfolio view": "portfolio",
     "share-loan list": "share_loans",
     "share-loan repay": "repay",
     "trade cancel": "cancel",

@@ -66,9 +66,11 @@ async def list_market(
     finally:
         await batching.close()
     trades = await reader.trades(cluster_id, block.number, TRADES_SHOWN)
+    collateral = await reader.collateral.for_sale(block, cluster_id) if with_offers else []
     document = {
         "block": AnswerBlock.from_record(block),
         "offers": [schemas.listed_offer(offer) for offer in offers],
+        "collateral": [schemas.ListedCollateral.from_record(sale) for sale in collateral],
         "trades": [schemas.listed_trade(done) for done in trades],
     }
     parts: list[Part] = []
@@ -80,6 +82,9 @@ async def list_market(
         if len(shown) < len(offers):
             rest = "The returned list has all" if uses_keywords() else "Add --all to see all"
             parts.append(f"These are the best {len(shown)} offers. {rest} {len(offers):,}.")
+    if collateral:
+        command = collateral[0].command(collateral[0].units)
+        parts += [tables.collateral_table(collateral), f"To buy the cheapest: `{command}`"]
     if with_trades:
         parts.append(tables.trades_table(cluster_id, trades))
     run.show(document, *parts)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from rackstream.features.trades.collateral import CollateralSale
 from rackstream.features.trades.reader import CoveredOffer, ShareTrade, short_id
 from rackstream.features.trades.yields import PricedCluster
 from rackstream.formatting import duration, percent, price, shares, utc
@@ -43,6 +44,22 @@ def _limits(offer: CoveredOffer) -> Iterator[str]:
         yield f"at least {shares(min(terms.min_shares, offer.left))}"
     if offer.covered < offer.left:
         yield f"[bold]{shares(offer.covered)} can be taken now[/bold]"
+    if offer.is_overlapping:
+        yield describe_overlap(is_sale=terms.is_sale)
+
+
+def describe_overlap(*, is_sale: bool) -> str:
+    return f"rests on the same {'shares' if is_sale else 'dollars'} as another offer"
+
+
+def collateral_table(sales: Sequence[CollateralSale]) -> Table:
+    """Tabulate the collateral that is for sale, the cheapest first."""
+    table = table_of("Collateral for sale", "borrower", "sold by")
+    numbers(table, "shares", "price")
+    for sale in sales:
+        seller = "auction" if sale.is_auction else "borrower"
+        table.add_row(sale.borrower, seller, shares(sale.units), price(sale.price_usd6))
+    return table
 
 
 def trades_table(cluster_id: int, trades: Sequence[ShareTrade]) -> Table | str:

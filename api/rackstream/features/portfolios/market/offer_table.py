@@ -2,43 +2,41 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
-from rich.table import Table
+from collections.abc import Iterator, Sequence
 
 from rackstream.features.portfolios.market.offers import OfferKind, OpenOffer
 from rackstream.features.share_loans.tables import cover_cell
+from rackstream.features.trades.tables import describe_overlap
 from rackstream.formatting import cents, price, shares, utc
-from rackstream.kit.cli.tables import numbers, table_of
+from rackstream.kit.cli.tables import Table, numbers, table_of
 
 
 def open_offers_table(offers: Sequence[OpenOffer]) -> Table:
-    lends = any(offer.kind is OfferKind.LEND for offer in offers)
-    table = table_of("Open offers")
-    # Never wrap an id, because it could then not be copied.
-    table.add_column("offer", no_wrap=True)
-    numbers(table, "cluster", "side", "shares", "per share")
-    if lends:
-        numbers(table, "cover")
-    numbers(table, "total", "until", "funded")
+    table = table_of("Open offers", "offer", "cluster", "side")
+    numbers(table, "shares", "per share", "total")
+    table.add_column("until (UTC)")
+    table.optional = ("until (UTC)",)
+    remarks = []
     for offer in offers:
-        cover = ""
-        if offer.kind is OfferKind.LEND:
-            cover = cover_cell(offer.share_cover_usd6, offer.price_usd6)
         table.add_row(
             offer.short_id,
             str(offer.cluster_id),
             offer.kind,
-            shares(offer.left_units) if offer.left_units else "",
+            shares(offer.left_units) if offer.left_units else "–",
             price(offer.price_usd6),
-            *([cover] if lends else []),
             cents(offer.left_usd6),
-            utc(offer.expires_at),
-            _funded_cell(offer),
+            utc(offer.expires_at).removesuffix(" UTC"),
         )
+        if limits := "; ".join(_limits(offer)):
+            remarks.append(f"{offer.short_id}: {limits}.")
+    table.caption = "\n".join(remarks)
     return table
 
 
-def _funded_cell(offer: OpenOffer) -> str:
-    amount = "all" if offer.covered_usd6 == offer.left_usd6 else cents(offer.covered_usd6)
-    return f"{amount}, shared" if offer.is_overlapping else amount
+def _limits(offer: OpenOffer) -> Iterator[str]:
+    if offer.kind is OfferKind.LEND:
+        yield f"the cover per share is {cover_cell(offer.share_cover_usd6, offer.price_usd6)}"
+    if offer.covered_usd6 < offer.left_usd6:
+        yield f"only {cents(offer.covered_usd6)} is funded now"
+    if offer.is_overlapping:
+        yield describe_overlap(is_sale=offer.kind is OfferKind.SELL)
