@@ -489,3 +489,14 @@ def test_notices__under_ten_dollars_are_owed_after_the_term__name_no_late_loan(
     terminal.ok(f"loan repay 1 --amount {dollars}", customer)
 
     assert not notices(holder).keys() & {"late-loan", "waiting-loan", "default"}
+
+
+def test_notices__small_income_that_leaves_arrears__does_not_hide_a_late_loan(
+    notices, holder, terminal, customer
+):
+    days_later(20)
+    terminal.ok(f"dev mint --to {customer} --dollars 50")
+    terminal.ok("income pay 1 --dollars 50", customer)
+    terminal.ok("income distribute 1", customer)
+
+    assert notices(holder)["late-loan"]["weight"] == "warning"
