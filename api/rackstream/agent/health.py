@@ -49,6 +49,9 @@ async def serving_health(
                 "gpus": len(sampler.source.names()),
                 "faulty": sorted(map(sampler.source.name_of, sampler.faulty)),
                 "missing": [redacted(text) for text in sampler.missing],
+                "unregistered": {
+                    name: redacted(text) for name, text in sampler.unregistered.items()
+                },
                 "unproven": [redacted(alert) for alert in unproven()],
                 "undelivered": {host_of(url): outbox.undelivered(url) for url in reporters},
                 "rejected": {host_of(url): text for url, text in outbox.rejecting.items()},

@@ -95,14 +95,22 @@ class NotMeasuredYet(InvalidInput):
 
 
 class TableRefused(InvalidInput):
-    """A table file is invalid. `row` is the number of the bad line, if known. The header is 1."""
+    """A table file is invalid. `row` is the number of the bad line, if known. The header is 1.
+    `missing_key` is the key of a required column that the header has under no usual name."""
 
     code = "trace-refused"  # as in 0.1.0, which read only traces
 
     def __init__(
-        self, rule: str, *, row: int | None = None, value: object = None, limit: object = None
+        self,
+        rule: str,
+        *,
+        row: int | None = None,
+        value: object = None,
+        limit: object = None,
+        missing_key: str | None = None,
     ) -> None:
         where = "" if row is None else f"row {row}: "
         super().__init__(f"{where}{rule}", value=value, limit=limit)
         self.row = row
         self.rule = rule
+        self.missing_key = missing_key

@@ -88,9 +88,7 @@ class Header:
             raise TableRefused("the file is empty", row=1)
         for column, places in self.places.items():
             if len(places) != 1 and (column.is_required or column.given is not None):
-                raise TableRefused(
-                    self._fault(column, layout), row=self.row, value=len(places), limit=1
-                )
+                raise self._refusal(column, layout)
         if not self.is_complete:
             raise TableRefused(
                 "one column would be read as two different fields: say which column is which in"
@@ -102,25 +100,29 @@ class Header:
     def _shown(self) -> str:
         return shown(self.separator.join(self.names), 3 * _SHOWN_CHARS)
 
-    def _fault(self, column: Column, layout: Layout) -> str:
+    def _refusal(self, column: Column, layout: Layout) -> TableRefused:
         name = column.given or column.key
         places = self.places[column]
+        missing_key = None
         if places:
             listed = ", ".join(shown(place.name) for place in places[:_SHOWN_NAMES])
             settings = (f"{column.key}=NAME", f"{column.key}=#{places[0].index + 1}")
-            return (
+            rule = (
                 f"column {name} occurs {len(places)} times ({listed}): {layout.remedy(*settings)}"
             )
-        if column.given is not None:
-            return f"column {shown(name)} is missing; the header is {self._shown}"
-        if not self.required and any(map(_DATA.match, self.names)):
+        elif column.given is not None:
+            rule = f"column {shown(name)} is missing; the header is {self._shown}"
+        elif not self.required and any(map(_DATA.match, self.names)):
             keys = ",".join(f"{other.key}=#N" for other in self.places if other.is_required)
-            return (
+            rule = (
                 f"the file has no header, it begins with {self._shown}: {layout.remedy(keys)},"
                 " where N counts the columns from 1"
             )
-        remedy = layout.remedy(f"{column.key}=NAME")
-        return f"column {name} is missing; the header is {self._shown}: {remedy}"
+        else:
+            missing_key = column.key
+            remedy = layout.remedy(f"{column.key}=NAME")
+            rule = f"column {name} is missing; the header is {self._shown}: {remedy}"
+        return TableRefused(rule, row=self.row, value=len(places), limit=1, missing_key=missing_key)
 
     def _score(self) -> tuple[bool, int, int, int]:
         """Rank this candidate header. Those with all required columns win, especially if they use

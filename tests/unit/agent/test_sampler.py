@@ -233,6 +233,7 @@ async def test_step__gpu_not_registered__has_no_sample_and_is_missing(outbox):
 
     assert [sample.gpu for sample in batch.samples] == [GPUS[0], GPUS[2]]
     assert sampler.missing == ("GPU number 2 is not registered for this agent",)
+    assert sampler.unregistered == {"number 2": sampler.missing[0]}
 
 
 async def test_step__source_behind_the_clock__returns_true(outbox):

@@ -66,6 +66,7 @@ def file(path, dispute_setup):
         ({"faulty": ["GPU-a"]}, Verdict.BAD),
         ({"unproven": ["GPU-a has not signed"]}, Verdict.BAD),
         ({"gpus": 2, "missing": ["GPU GPU-b is not registered for this agent"]}, Verdict.NOTED),
+        ({"gpus": 2, "missing": ["reworded"], "unregistered": {"b": "reworded"}}, Verdict.NOTED),
         ({"failures": ["no driver"]}, Verdict.UNCHECKED),
     ],
 )

@@ -16,7 +16,7 @@ from rackstream.chain.views import Block, ClusterSpec, cluster_spec
 from rackstream.domain.revenue.debt_service import interest_up
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.telemetry.epochs import epoch_at
-from rackstream.domain.terms import grave_risk, prefixed
+from rackstream.domain.terms import Risk, prefixed
 from rackstream.errors import ContractReverted
 from rackstream.features.clusters.governance import CallKind, governance_of, keeps_promises
 from rackstream.features.clusters.handover import unwithdrawn_usd6
@@ -71,11 +71,17 @@ class Decision:
     """
 
     title: str
-    details: tuple[tuple[str, str], ...] = ()
+    facts: tuple[tuple[str, str], ...] = ()
     call: VehicleCall | None = None
     effect: str = ""
     rule: str = ""
     objects: bool = False
+    risks: tuple[Risk, ...] = ()
+
+    @property
+    def details(self) -> tuple[tuple[str, str], ...]:
+        """The risks and the facts, as the names and values that pages and JSON show."""
+        return (*(("Warning", risk.text) for risk in self.risks), *self.facts)
 
     @property
     def appoints(self) -> Address | None:
@@ -94,10 +100,7 @@ class Decision:
         return Address(arguments[1]) if arguments else None
 
     def lines(self) -> list[str]:
-        rest = [
-            grave_risk(value) if value == UNDOES_REPAIR else f"{name}: {value}"
-            for name, value in self.details
-        ]
+        rest = [*self.risks, *(f"{name}: {value}" for name, value in self.facts)]
         rest += filter(None, (self.effect and f"In dollars: {self.effect}", self.rule))
         return [self.title, *(prefixed("  ", line) for line in rest)]
 
@@ -137,10 +140,11 @@ class DecisionReader:
         debts = await debts_of(self.vehicle)
         words = describe_call(inner, target, debts)
         title = words.title if agrees else f"Object to this: {words.title}"
+        decision = Decision(title, words.details, call, objects=not agrees)
         if not is_open:
-            return Decision(title, words.details, call, objects=not agrees)
+            return decision
         if agrees and await undoes_repair(self.platform, self.vehicle, target, inner):
-            words = replace(words, details=(("Warning", UNDOES_REPAIR), *words.details))
+            decision = replace(decision, risks=(UNDOES_REPAIR,))
         governance = await governance_of(self.vehicle)
         try:
             kind = await governance.covenants.kind_of(target, inner) if governance else None
@@ -149,7 +153,7 @@ class DecisionReader:
                 "The cluster’s issuing contract (Vehicle) refuses this call, so the proposal"
                 " cannot be executed."
             )
-            return Decision(title, words.details, call, rule=refusal, objects=not agrees)
+            return replace(decision, rule=refusal)
         effect = await self._effect(call, kind, debts)
         if await keeps_promises(self.vehicle):
             rule = _rule_of(kind, agrees)
@@ -160,7 +164,7 @@ class DecisionReader:
         else:
             effect = f"If the call is made anyway: {effect}"
             rule = "An objection counts for 120 days. Lenders in default can overrule some."
-        return Decision(title, words.details, call, effect=effect, rule=rule, objects=not agrees)
+        return replace(decision, effect=effect, rule=rule)
 
     async def _effect(
         self, call: VehicleCall, kind: CallKind | None, debts: Mapping[Address, int]

@@ -72,7 +72,8 @@ class VoteTasks(TaskFinder):
             is_ready = call.ready_at is not None and call.ready_at <= block.time
             is_ours = call.kind is not CallKind.WIND_UP and call.id not in contested
             if call.outdated and is_ready:
-                warnings.append(f"cluster {cluster_id}: call {call.id.hex()[:8]}: {UNDOES_REPAIR}")
+                subject = f"cluster {cluster_id}: call {call.id.hex()[:8]}"
+                warnings.append(f"{subject}: {UNDOES_REPAIR.text}")
             elif given and given.agreed and is_ready and is_ours:
                 text = f"Cluster {cluster_id}: {describe_call(call.data).title}."
                 step = vehicle.step("act", call.target, call.data, text=text)

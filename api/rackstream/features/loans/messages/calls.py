@@ -87,7 +87,7 @@ def describe_pending(call: PendingCall, debts: Mapping[Address, int]) -> Describ
     found = describe_call(call.data, call.target, debts)
     if call.outdated is None:
         return found
-    return replace(found, details=(("Warning", UNDOES_REPAIR), *found.details))
+    return replace(found, details=(("Warning", UNDOES_REPAIR.text), *found.details))
 
 
 def _loan_limits_title(data: bytes, loans: Sequence[Address]) -> str | None:

@@ -96,7 +96,7 @@ async def describe(platform: Platform, vehicle: Vehicle, call: VehicleCall) -> l
                 )
             )
     if await undoes_repair(platform, vehicle, call.target, call.data):
-        details.append(grave_risk(UNDOES_REPAIR))
+        details.append(UNDOES_REPAIR)
     return [found.title, *(prefixed("  ", line) for line in (*details, *call.notes))]
 
 

@@ -13,11 +13,12 @@ from typing import Final
 from rackstream.chain.abi import contract_abi
 from rackstream.chain.platform import Platform
 from rackstream.domain.telemetry.epochs import epoch_at
+from rackstream.domain.terms import grave_risk
 from rackstream.errors import UndecodableAnswer
 from rackstream.features.clusters.spec_changes import Spec, by_field, key_of, shown
 from rackstream.types import UINT32_MAX, ClusterId, Epoch
 
-UNDOES_REPAIR: Final = (
+UNDOES_REPAIR: Final = grave_risk(
     "This request is older than the last change of GPUs, and would undo it. Dead GPUs and stolen"
     " keys could count again. Object to it, and have it requested anew."
 )
