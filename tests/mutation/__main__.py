@@ -30,7 +30,7 @@ from rich.progress import (
 
 from tests.mutation.judging import Judge, Results, Verdict
 from tests.mutation.mutants import Mutant, mutants_of
-from tests.mutation.python_mutants import python_mutants_of
+from tests.mutation.python_mutants import LOGIC, python_mutants_of
 from tests.mutation.python_suites import PACKAGE, PythonSuites
 from tests.mutation.report import REQUIRED, Report
 from tests.mutation.sampling import SEED, sample
@@ -116,7 +116,8 @@ def _run(arguments: argparse.Namespace) -> None:
                 workspace.allow_large_contracts()
             found = trees(workspaces[0].folder, paths)
             made = [mutant for tree in found for mutant in mutants_of(tree)]
-        chosen = sample(made, arguments.mutants, arguments.seed)
+        eligible = [mutant for mutant in made if mutant.operator in LOGIC or not arguments.logic]
+        chosen = sample(eligible, arguments.mutants, arguments.seed)
         console.print(f"{len(made)} mutants of {len(paths)} files; {len(chosen)} are judged")
         judge = Judge(suites, Results(CACHE / "results.jsonl"), workspaces)
         if isinstance(suites, PythonSuites):
@@ -127,14 +128,17 @@ def _run(arguments: argparse.Namespace) -> None:
         verdicts = _judge(console, judge, chosen)
     except (ValueError, SourceError, JudgementError) as error:
         sys.exit(f"mutate: {error}")
-    report = Report(made, verdicts, reasons)
+    report = Report(made, verdicts, reasons, LOGIC if arguments.python else ())
     REPORT.parent.mkdir(parents=True, exist_ok=True)
     REPORT.write_text(json.dumps(report.json(), indent=1) + "\n")
     for table in report.tables():
         console.print(table, "")
+    if report.classes:
+        console.print(f"logic: {float(report.required_score):.1%} killed")
     wrong = problems(verdicts, made, reasons)
     if not report.is_enough:
-        wrong.append(f"{float(report.score):.1%} killed, and {float(REQUIRED):.0%} are needed")
+        killed = float(report.required_score)
+        wrong.append(f"{killed:.1%} killed, and {float(REQUIRED):.0%} are needed")
     if wrong:
         sys.exit("\n\n".join(wrong))
 
@@ -192,6 +196,7 @@ def _arguments() -> argparse.Namespace:
     )
     parser.add_argument("--mutants", type=_size, default=SAMPLE, help="how many, or all")
     parser.add_argument("--python", action="store_true", help="the package, not the contracts")
+    parser.add_argument("--logic", action="store_true", help="with --python: draw only logic")
     parser.add_argument(
         "--only", nargs="+", metavar="PATTERN", help="some of the money code's files"
     )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ast
 from collections.abc import Iterator
 from copy import deepcopy
 from itertools import accumulate, takewhile
@@ -47,6 +48,9 @@ _CLASSES = {
 }
 """The mistakes that people make. Others, such as `<<` for `+`, would only flatter the score."""
 
+LOGIC = frozenset(_CLASSES) - {"boundary", "constant"}
+"""The classes that must be killed. Most surviving constants and boundaries are harmless."""
+
 _OPERATORS = [
     (kind, OperatorProvider()[name]()) for kind, names in _CLASSES.items() for name in names
 ]
@@ -67,11 +71,21 @@ def python_mutants_of(source: Source) -> list[Mutant]:
         end = start + len(was[head : len(was) - tail].encode())
         return Change(kind, start, end, now[head : len(now) - tail])
 
-    return distinct(
+    mutants = distinct(
         described(source, _place(node), kind, change_of(kind, node, code))
         for node in _computing(parso.parse(text))
         for kind, code in _variants(node)
     )
+    return list(filter(_compiles, mutants))
+
+
+def _compiles(mutant: Mutant) -> bool:
+    """A mutant such as `if not x := y:` would fail on import, and so count as killed."""
+    try:
+        ast.parse(mutant.content)
+    except SyntaxError:
+        return False
+    return True
 
 
 def _common_length(first: str, second: str) -> int:

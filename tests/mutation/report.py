@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from fractions import Fraction
 from typing import Any
@@ -20,11 +20,13 @@ _OUTCOMES = ("killed", "timeout", "survived", "invalid")
 
 @dataclass(frozen=True)
 class Report:
-    """All mutants that were made, the verdicts on those that were tried, and known reasons."""
+    """All mutants that were made, the verdicts on those that were tried, and known reasons.
+    If `classes` are given, only their mutants must be killed."""
 
     made: Sequence[Mutant]
     verdicts: Sequence[Verdict]
     reasons: Mapping[Key, str]
+    classes: Collection[str] = ()
 
     @property
     def score(self) -> Fraction:
@@ -32,14 +34,23 @@ class Report:
         return _score(self.verdicts)
 
     @property
+    def required_score(self) -> Fraction:
+        """The score of the classes that must be killed."""
+        return _score(
+            verdict
+            for verdict in self.verdicts
+            if not self.classes or verdict.mutant.operator in self.classes
+        )
+
+    @property
     def is_enough(self) -> bool:
-        return self.score >= REQUIRED
+        return self.required_score >= REQUIRED
 
     def tables(self) -> list[Table]:
-        """By file and by operator."""
+        """By file and by class of operator."""
         return [
             self._table("file", lambda mutant: mutant.file),
-            self._table("operator", lambda mutant: mutant.operator),
+            self._table("class", lambda mutant: mutant.operator),
         ]
 
     def json(self) -> dict[str, Any]:
@@ -48,6 +59,7 @@ class Report:
             "tried": len(self.verdicts),
             **_counts(self.verdicts),
             "killedPercent": _percent(self.score),
+            "requiredKilledPercent": _percent(self.required_score),
             "byFile": self._groups(lambda mutant: mutant.file),
             "byOperator": self._groups(lambda mutant: mutant.operator),
             "survivors": [

@@ -68,6 +68,14 @@ def test_python_mutants_of__a_decorated_function__changes_its_code_but_no_declar
     assert mutants[0].content == PLANS.content.replace(b"    2\n", b"    3\n")
 
 
+def test_python_mutants_of__a_negation_that_does_not_compile__drops_it():
+    source = Source(PLANS.path, b"if found := first or second:\n    pass\n")
+
+    (mutant,) = python_mutants_of(source)
+
+    assert mutant.now == "if found := first and second:"
+
+
 def test_judge__lines_reached_by_a_shared_fixture__are_judged_by_all_its_users(tmp_path):
     suites = PythonSuites(FILES, tmp_path / "coverage")
     workspace = Workspace(tmp_path, tmp_path / "tree")

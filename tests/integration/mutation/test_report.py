@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from fractions import Fraction
 
 import pytest
@@ -28,6 +29,14 @@ def test_score__invalid_mutant__is_not_counted(all_mutants):
 def test_is_enough__ten_mutants__requires_nine_killed(all_mutants, survived, enough):
     outcomes = ["survived"] * survived + ["killed"] * (10 - survived)
     assert report(all_mutants, *outcomes).is_enough is enough
+
+
+def test_is_enough__survivor_outside_the_required_classes__does_not_count(all_mutants):
+    logic, constant = (replace(all_mutants[0], operator=name) for name in ("boolean", "constant"))
+    of_all = report([logic, constant], "killed", "survived")
+
+    assert not of_all.is_enough
+    assert replace(of_all, classes={"boolean"}).is_enough
 
 
 def test_json__survivors__with_their_reasons_or_none(all_mutants):
