@@ -3,7 +3,6 @@
 import pytest
 
 from rackstream.features.clusters.reader.registry import find_vehicle
-from rackstream.formatting import utc
 from tests.support.contracts.raising import HARD_CAP, offer_shares
 from tests.support.contracts.scenario import (
     EPOCH_SECONDS,
@@ -39,12 +38,16 @@ def test_go_live__by_the_trustee__needs_a_certificate(terminal, trustee):
     assert "was already live" in terminal.ok(GO_LIVE_WITH_CERTIFICATE, trustee)
 
 
-def test_go_live__in_the_last_hours__names_the_date_to_postpone(terminal, sold_out_raise, trustee):
+def test_go_live__in_the_last_hours__warns_of_no_old_deadline(terminal, sold_out_raise, trustee):
     deliver_by = sold_out_raise.offering.termsOf(1).deliverBy
     terminal.ok(SCHEDULE_GPUS, trustee)
     travel_to(deliver_by - 2 * EPOCH_SECONDS)
 
-    assert f"accepted by {utc(deliver_by)}" in terminal.ok(GO_LIVE_WITH_CERTIFICATE, trustee)
+    result = terminal.run(GO_LIVE_WITH_CERTIFICATE, trustee)
+
+    assert "is now live" in result.stdout
+    assert "Warning" not in result.stdout + result.stderr
+    assert sold_out_raise.offering.termsOf(1).deliverBy == deliver_by + 30 * 24 * EPOCH_SECONDS
 
 
 def test_cancel_spec__by_the_trustee__goes_through_the_vehicle(terminal, sold_out_raise, trustee):

@@ -28,24 +28,25 @@ def in_default(forced_sale):
     )
 
 
-def subscription(*, awaits_gpus, refunded=0, refundable=0):
+def subscription(*, awaits_gpus, refunded=0, refundable=0, lost_advance=0):
     """Ten shares were allotted for $1,000. Six of eight GPUs are accepted."""
     totals = SimpleNamespace(planned_gpus=8, accepted_gpus=6)
     offering = SimpleNamespace(state=OfferingState.SOLD, awaits_gpus=awaits_gpus, totals=totals)
     own = SimpleNamespace(is_allotted=True, shares=10, refunded_usd6=refunded * USD)
     return SimpleNamespace(
         paid_usd6=1_000 * USD,
+        lost_advance_usd6=lost_advance * USD,
         offering=SimpleNamespace(reading=offering),
         reading=SimpleNamespace(cluster_id=1, subscription=own, refundable_usd6=refundable * USD),
     )
 
 
-def test_allotted_lot__two_gpus_never_came__costs_only_what_is_not_refunded():
-    row = subscription(awaits_gpus=False, refunded=100, refundable=150)
+def test_allotted_lot__two_gpus_never_came__costs_neither_their_refund_nor_their_advance():
+    row = subscription(awaits_gpus=False, refunded=100, refundable=75, lost_advance=75)
 
     lot = allotted_lot(SimpleNamespace(subscriptions=[row]), 1, ())
 
-    assert lot == Lot(10 * SHARE, (1_000 - 100 - 150) * USD)
+    assert lot == Lot(10 * SHARE, (1_000 - 100 - 75 - 75) * USD)
 
 
 def test_with_subscription__two_gpus_are_still_on_order__count_at_cost():
