@@ -33,6 +33,7 @@ from tests.support.features.marketplace import Marketplace, open_marketplace
 from tests.support.search import configure_search
 from tests.support.servers.database import database, migrated, postgres, url
 from tests.support.servers.http_defaults import configure_httpx
+from tests.support.website.compiled_templates import FOLDER_VARIABLE, share_compiled_templates
 
 __all__ = ["database", "migrated", "postgres", "url"]
 
@@ -45,12 +46,13 @@ def pytest_configure() -> None:
     """
     built.containers()
     # `up` writes a profile, which must not replace the developer's own.
-    for variable in ("XDG_CONFIG_HOME", "XDG_CACHE_HOME", "XDG_DATA_HOME"):
+    for variable in ("XDG_CONFIG_HOME", "XDG_CACHE_HOME", "XDG_DATA_HOME", FOLDER_VARIABLE):
         os.environ[variable] = _config_home.name
     make_lean()
     make_reverts_strict()
     configure_search()
     configure_httpx()
+    share_compiled_templates()
 
 
 def pytest_unconfigure() -> None:
