@@ -1,6 +1,7 @@
 """The operator's guide, from a model server to the claims of a holder and the model's owner."""
 
 import json
+import os
 import re
 import shlex
 import subprocess
@@ -8,19 +9,30 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import httpx
+import pytest
 
 import rackstream
-from rackstream.kit.processes import is_listening
 from tests.e2e.conftest import ROOT
 from tests.e2e.test_own_cluster import PROGRAMS, _empty_folder, run, running  # noqa: F401
+from tests.support.gateway.ngram import NgramProcess
 from tests.support.gateway.selling import until
+from tests.support.servers.forked import run_forked
 from tests.support.servers.ports import standing_ports
 
 OWNER = "TEST::5"
 
 
 def rackstream_command(line):
-    return run("rackstream", *shlex.split(line))
+    done = run_forked("rackstream", *shlex.split(line), env=os.environ, cwd=Path.cwd(), typed="y\n")
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
+
+
+@pytest.fixture
+def model_server(tmp_path):
+    server = NgramProcess(tmp_path).start()
+    yield server
+    server.stop()
 
 
 @contextmanager
@@ -41,40 +53,37 @@ def buy(banner):
     return re.search(r"receipt-id: (\w+)", subprocess.check_output([*curl, "-s"], text=True))[1]
 
 
-def test_guide__own_model_and_holders__pays_them_and_keeps_its_prices(monkeypatch):
-    server_port, port, *_ = standing_ports(5)
+def test_guide__own_model_and_holders__pays_them_and_keeps_its_prices(model_server):
+    port, *_ = standing_ports(4)
     guide = (ROOT / "docs/guides/operator.md").read_text().partition("## Lease GPUs")[0]
     template, local, *claiming = re.findall(r"^rackstream ([^>\n]*)", guide, re.MULTILINE)
     Path("rack.toml").write_text(rackstream_command(template))
-    local = f"{local.replace('8080', str(server_port))} --port {port}"
-    monkeypatch.setenv("RACKSTREAM_NGRAM_PORT", str(server_port))
+    local = f"{local.replace('http://127.0.0.1:8080', model_server.url)} --port {port}"
 
-    with running([PROGRAMS / "rackstream", "ngram"], lambda: is_listening(server_port)):
-        with started(local) as banner, rackstream.connect() as platform:
-            fleet, model = re.search(r"from (\S+):\n +(\S+):", banner).groups()
-            gateway = re.search(r"gateway +(\S+)", banner)[1]
-            rackstream_command(f"model register {model} --royalty 5% --account {OWNER} --yes")
-            terms = f"--input 400 --output 2000 --until 2099-01-01 --model-owner {OWNER}"
-            rackstream_command(f"model quote 1 --model {model} {terms} --fleet {fleet} --yes")
-            owner = platform.as_account(OWNER)
-            until(lambda: owner.address in httpx.get(f"{gateway}/v1/models").text, "the new price")
-            receipt = buy(banner)
-            until(lambda: owner.portfolio().claimable_usd6, "the royalty")
+    with started(local) as banner, rackstream.connect() as platform:
+        fleet, model = re.search(r"from (\S+):\n +(\S+):", banner).groups()
+        gateway = re.search(r"gateway +(\S+)", banner)[1]
+        rackstream_command(f"model register {model} --royalty 5% --account {OWNER} --yes")
+        terms = f"--input 400 --output 2000 --until 2099-01-01 --model-owner {OWNER}"
+        rackstream_command(f"model quote 1 --model {model} {terms} --fleet {fleet} --yes")
+        owner = platform.as_account(OWNER)
+        until(lambda: owner.address in httpx.get(f"{gateway}/v1/models").text, "the new price")
+        receipt = buy(banner)
+        until(lambda: owner.portfolio().claimable_usd6, "the royalty")
 
-            assert "paid out: royalties" in str(owner.claim().send())
-            assert "not distributed" in rackstream_command(f"payment trace {receipt}")
-            assert "$1.000000 for inference" in rackstream_command("client deposit 1")
-            audit = json.loads(rackstream_command("audit --json"))
-            given = json.loads(rackstream_command(f"audit --json --gateway {gateway}/v1"))
-            assert audit["findings"] == given["findings"]
-            assert "--gateway" not in str(audit)
-            for line in claiming:
-                command = [PROGRAMS / "rackstream", *line.split()]
-                claimed = subprocess.check_output(command, input="y\n", text=True)
-            assert re.search(r"\$0\.\d+ paid to 0x7099", claimed)
+        assert "paid out: royalties" in str(owner.claim().send())
+        for given in ("", f"--gateway {gateway}/v1"):
+            assert "not distributed" in rackstream_command(f"payment trace {receipt} {given}")
+        assert "$1.000000 for inference" in rackstream_command("client deposit 1")
+        audit = json.loads(run("rackstream", "audit", "--json"))
+        given = json.loads(run("rackstream", "audit", "--json", f"--gateway={gateway}/v1"))
+        assert audit["findings"] == given["findings"]
+        assert "--gateway" not in str(audit)
+        *_, claimed = map(rackstream_command, claiming)
+        assert re.search(r"\$0\.\d+ paid to 0x7099", claimed)
 
-        with started(local) as resumed:
-            assert buy(banner) != receipt
+    with started(local) as resumed:
+        assert buy(banner) != receipt
 
     assert not re.search("Caution|Warning", banner)
     assert "$400.00 in, $2,000.00 out, with a royalty" in resumed

@@ -1,17 +1,20 @@
 """`rackstream` with the machine's clock, in a forked process, which has not read sitecustomize.
 
 `serve` forks its services too. tests/integration/commands/test_live.py starts them as users do.
+`audit` gets threads, because a forked command cannot start its pool of processes.
 With RACKSTREAM_LIE, its reporter is the dishonest one of tests/support/measuring/liar.py.
 """
 
 import os
 import runpy
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
 
 from rackstream.__main__ import main
+from rackstream.audit import __main__ as audit
 from rackstream.dev.localnet.launcher import Launcher, PythonProgram
 from rackstream.hosting import programs
 from rackstream.kit.processes import Program
@@ -27,6 +30,7 @@ def program(*, name, command, launcher, **options):
 
 if __name__ == "__main__":
     runpy.run_module("tests.support.operating.sitecustomize")
+    audit.ProcessPoolExecutor = lambda count, _: ThreadPoolExecutor(count)
     with ExitStack() as stack:
         if sys.argv[1:] == ["serve"]:
             programs.Program = partial(program, launcher=stack.enter_context(Launcher()))

@@ -115,8 +115,7 @@ class Machine(ExitStack):
         """Run a command, and answer its questions with yes."""
         words, place = shlex.split(line), {"cwd": self.folder, "env": self.environment}
         started = time.monotonic()
-        # A forked command cannot start processes, as `audit` does.
-        if self.forks and words[1] != "audit":
+        if self.forks:
             done = run_forked(_FORKED, *words[1:], typed=_YES, **place)
         else:
             command = [self.python, "-m", *words]

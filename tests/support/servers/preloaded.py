@@ -9,11 +9,12 @@ gc.disable()
 os.environ["OPENBLAS_NUM_THREADS"] = "1"
 
 from rackstream.dev.localnet import fork_server, launcher  # noqa: E402
+from tests.support.website.compiled_templates import share_compiled_templates  # noqa: E402
 
 for module in (
     *(
         f"rackstream.{name}.__main__"
-        for name in ("web", "keeper", "admissions", "client", "access")
+        for name in ("web", "keeper", "admissions", "client", "access", "audit")
     ),
     *("rackstream.kit.cli.run", "rackstream.hosting.backup", "rackstream.hosting.apply"),
     *("ape.cli", "ape.contracts", "ape.managers.project"),
@@ -21,4 +22,5 @@ for module in (
     "tests.support.servers.forked",
 ):
     import_module(module)
+share_compiled_templates()
 fork_server.preload(launcher.PRELOADED)
