@@ -14,7 +14,7 @@ from rackstream.features.share_loans.reader.positions import (
 from rackstream.features.share_loans.reader.share_value import ShareValue
 from rackstream.features.trades.messages import estimate
 from rackstream.features.trades.reader import short_id
-from rackstream.formatting import counted, price, shares, utc
+from rackstream.formatting import cents, counted, price, shares, utc
 from rackstream.kit.cli.tables import Table, facts_of, money, numbers, table_of
 
 ENTRIES_SHOWN: Final = 30
@@ -131,7 +131,7 @@ def collateral_table(loans: Sequence[LoanPosition]) -> Table:
         table.add_row(
             str(loan.history.id.cluster_id),
             shares(loan.shares),
-            money(loan.debt_usd6),
+            cents(loan.debt_usd6),
             cover_cell(loan.cover_usd6, loan.debt_usd6),
             money(loan.uncollected_usd6),
             loan.phase,

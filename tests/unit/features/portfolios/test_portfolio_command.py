@@ -3,6 +3,7 @@
 import re
 from dataclasses import replace
 from datetime import UTC, datetime
+from unittest.mock import AsyncMock, Mock
 
 import httpx
 import pytest
@@ -150,12 +151,14 @@ def test_buy__buyer_is_blacklisted__is_refused(marketplace, terminal):
 def resume(marketplace):
     """Resumes a purchase for $1,000 from a new offer at $10, as its page does."""
 
-    def resume(units, **terms):
+    def resume(units, made=0, **terms):
         offer_id, _ = marketplace.post(marketplace.other_holder, price_usd6=10 * USD, **terms)
         purchase = Purchase(marketplace.newcomer.address, 1_000 * USD)
         shown = {bytes.fromhex(offer_id): units}
         return marketplace.record.read(
-            lambda platform: PurchasePlanner(PortfolioReader(platform)).resume(purchase, shown, 0)
+            lambda platform: PurchasePlanner(PortfolioReader(platform)).resume(
+                purchase, shown, made
+            )
         )
 
     return resume
@@ -167,6 +170,15 @@ def test_resume__beyond_the_budget_or_a_sale__is_refused(resume):
         resume(101 * SHARE, salt=1)
     with pytest.raises(TradeRefused, match="out of date"):
         resume(100 * SHARE, is_sale=False)
+
+
+def test_resume__after_an_earlier_trade__counts_that_against_the_budget(resume, monkeypatch):
+    earlier = [(1, Mock(amount_usd6=500 * USD))]
+    monkeypatch.setattr(PurchasePlanner, "_earlier", AsyncMock(return_value=earlier))
+
+    assert resume(50 * SHARE, made=1).summary.usd6 == 500 * USD
+    with pytest.raises(TradeRefused, match="out of date"):
+        resume(51 * SHARE, made=1, salt=1)
 
 
 def test_resume__buyer_has_a_pending_transaction__is_refused(resume, monkeypatch):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from rackstream.chain.platform import Platform
+from rackstream.chain.views import Block
 from rackstream.features.share_loans.reader.positions import (
     ChainMoment,
     LoanPosition,
@@ -11,12 +12,12 @@ from rackstream.features.share_loans.reader.positions import (
 from rackstream.types import Address
 
 
-async def read_collateral(platform: Platform, owner: Address) -> list[LoanPosition]:
+async def read_collateral(platform: Platform, owner: Address, block: Block) -> list[LoanPosition]:
     """Read the unsettled share loans of `owner`, and of the lost wallets that it has replaced."""
     if platform.deployment.find("ShareLoans") is None:
         return []
     reader = ShareLoanReader(platform)
-    moment = await ChainMoment.next(platform)
+    moment = ChainMoment.of(block)
     loans = await reader.loans_of(await reader.book(moment.block), owner, moment.at)
     return [
         loan
