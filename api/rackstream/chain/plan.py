@@ -83,12 +83,25 @@ class OutOfDate(Conflict):
 
 @dataclass(frozen=True, slots=True)
 class Summary:
-    """A short summary of an order, shown before signing. `title` starts with a verb. `facts` are
-    pairs of label and value."""
+    """A short summary of an order, shown before signing.
 
-    title: str
+    Attributes:
+        verb: The title's first word, which also labels the button that signs.
+        subject: The words between the verb and the cluster, such as "shares of".
+        facts: Pairs of label and value.
+        cluster_id: The cluster that ends the title, if any. Pages show its name instead.
+    """
+
+    verb: str
+    subject: str
     usd6: int
     facts: Sequence[tuple[str, str]] = ()
+    cluster_id: int | None = None
+
+    @property
+    def title(self) -> str:
+        cluster = f"cluster {self.cluster_id}" if self.cluster_id else ""
+        return " ".join(filter(None, (self.verb, self.subject, cluster)))
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,6 +131,9 @@ class Plan:
 
     party: Party | None = None
     """The signer's role, such as lender. The terms then list how that role is protected."""
+
+    title: str = ""
+    """The plan's purpose in a few words, without ids. A summary has its own title."""
 
     summary: Summary | None = None
     """If set, the review shows the summary first and collapses all terms except warnings."""

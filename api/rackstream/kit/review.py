@@ -15,10 +15,12 @@ class Review:
     """A plan's terms, sorted for display into risks (gravest first), protections and details.
 
     Attributes:
+        title: The plan's purpose. It is empty if neither the plan nor its summary has a title.
         votes: The details about pending votes. They are no risks, but stay in view.
         names_clusters: Whether headings name their cluster, because the plan has several.
     """
 
+    title: str
     summary: Summary | None
     risks: Sequence[Risk]
     protections: Sequence[OrderTerm]
@@ -34,6 +36,7 @@ class Review:
         protections = of_kind(TermKind.PROTECTION, plan.terms)
         shown_apart = {*risks, *protections}
         return cls(
+            title=plan.summary.title if plan.summary else plan.title,
             summary=plan.summary,
             risks=risks,
             protections=protections,

@@ -54,7 +54,7 @@ async def read_offices(site: Site, reading: BlockReader, owner: Address) -> list
     ]
 
 
-@routes.wallet("/withdraw-costs")
+@routes.order("/withdraw-costs", "Withdraw the running costs")
 async def get_cost_withdrawal(request: Request, address: str, clusters: str) -> Response:
     payee = parse_address(address, "address")
     return await simulated_step(request, plan_cost_withdrawal, parse_clusters(clusters)[0], payee)

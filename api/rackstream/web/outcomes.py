@@ -338,6 +338,10 @@ async def _describe(  # noqa: C901 - a flat table of cases
             return f"{price(paid[1])} was paid out: {paid[0]}."
         case "HolderGovernor":
             return vote_messages.describe_outcome(events[0])
+        case "Vehicle" if events[0].name == "CallMade":
+            return "The approved call is executed."
+        case "Vehicle":
+            return "Your answer is recorded."
         case "Auction":
             return auction_messages.describe_outcome(events[0])
         case "ClusterShare" | "HolderDesk":

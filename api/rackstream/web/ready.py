@@ -76,6 +76,7 @@ async def get_readiness(request: Request, address: str) -> Response:
     return wallet_answer(
         address=wallet,
         isAdmitted=is_admitted,
+        hasAdmissionEnded=bool(known and known.expires_at <= await platform.now()),
         admission=known and f"As {describe_class(known)}, until {utc(known.expires_at)}.",
         dollars=dollars(usd6),
         missingFee=await missing_fee(platform, wallet, fee_wei),

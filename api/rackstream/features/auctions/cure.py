@@ -67,7 +67,7 @@ async def cure(
     return replace(
         plan,
         terms=_payment_terms(usd6, waiting, is_sold=is_sold),
-        summary=Summary(f"Pay the arrears of cluster {cluster_id}", usd6, [("It ends", ended)]),
+        summary=Summary("Pay", "the arrears of", usd6, [("It ends", ended)], cluster_id),
     )
 
 
@@ -124,6 +124,6 @@ def _moving(cluster_id: int, waiting: Waiting, rest_usd6: int, *, is_forced: boo
     later = [f"Pay the rest, about {dollars(rest_usd6)}, if you agree."] if rest_usd6 else []
     if is_forced:
         later.append("End the auction.")
-    title = f"Distribute the pending funds of cluster {cluster_id}"
-    summary = Summary(title, waiting.moved_usd6, [("This step costs you", "only the network fee")])
+    facts = [("This step costs you", "only the network fee")]
+    summary = Summary("Distribute", "the pending funds of", waiting.moved_usd6, facts, cluster_id)
     return Plan(waiting.steps, terms, later=later, summary=summary)

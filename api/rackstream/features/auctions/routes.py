@@ -53,7 +53,7 @@ async def auction_page(request: Request, cluster_id: str) -> Response:
     )
 
 
-@routes.wallet("/enforce")
+@routes.order("/enforce", "Force the sale of the cluster")
 async def get_enforce(request: Request, clusters: str, dollars: str) -> Response:
     """The next transaction to open an auction: an approval if needed, then the first bid."""
     with typed():
@@ -61,7 +61,7 @@ async def get_enforce(request: Request, clusters: str, dollars: str) -> Response
     return await simulated_step(request, plans.enforce, parse_clusters(clusters)[0], None, usd6)
 
 
-@routes.wallet("/bid")
+@routes.order("/bid", "Bid for the cluster")
 async def get_bid(request: Request, clusters: str, dollars: str) -> Response:
     """The next transaction to place a bid: a stablecoin approval if needed, then the bid."""
     with typed():
@@ -69,12 +69,12 @@ async def get_bid(request: Request, clusters: str, dollars: str) -> Response:
     return await simulated_step(request, plans.bid, parse_clusters(clusters)[0], usd6)
 
 
-@routes.wallet("/close-auction")
+@routes.order("/close-auction", "Close the auction")
 async def get_close(request: Request, clusters: str) -> Response:
     return await simulated_step(request, plans.close, parse_clusters(clusters)[0])
 
 
-@routes.wallet("/cure/{rank}")
+@routes.order("/cure/{rank}", "End the loan’s default")
 async def get_cure(request: Request, clusters: str, rank: int) -> Response:
     """The next transaction to cure a loan's default: move the cluster's waiting money, pay the
     rest, then end the auction."""
@@ -94,7 +94,7 @@ async def get_cure(request: Request, clusters: str, rank: int) -> Response:
     return await simulated_step(request, planner)
 
 
-@routes.wallet("/withdraw-bid")
+@routes.order("/withdraw-bid", "Withdraw your bid")
 async def get_withdraw(request: Request, address: str, clusters: str) -> Response:
     """Return the transaction that refunds a bidder's losing bids."""
     bidder = parse_address(address, "address")

@@ -40,7 +40,7 @@ _FIRST_DAY: Final = date(2020, 1, 1)
 routes: Final = Routes(Path(__file__).parent, "portfolios")
 
 
-@routes.wallet("/payee")
+@routes.order("/payee", "Change where your income is paid")
 async def get_payee(request: Request, address: str, clusters: str, payee: str) -> Response:
     """The transaction that sets the address to which an account's claims in a cluster are paid."""
     platform = site_of(request).platform

@@ -174,7 +174,7 @@ async def plan_rental(
     ]
     if not recovers_leases(platform):
         terms.append(NOT_RECOVERABLE)
-    title = f"Rent {gpus:,} × {posted.gpu_model} of cluster {offer.cluster_id}"
+    subject = f"{gpus:,} × {posted.gpu_model} of"
     facts = [
         ("Period", period(first, until)),
         ("Price per GPU-hour", price(offer.price_usd6_per_gpu_hour)),
@@ -194,7 +194,7 @@ async def plan_rental(
         terms=terms,
         done_before=next(held, None),
         invests_in=[offer.cluster_id],
-        summary=Summary(title, rent_usd6, facts),
+        summary=Summary("Rent", subject, rent_usd6, facts, offer.cluster_id),
         recheck=recheck,
     )
 

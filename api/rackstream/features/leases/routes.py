@@ -94,7 +94,7 @@ async def rent_page(request: Request, offer: str = "") -> Response:
     )
 
 
-@routes.wallet("/rent")
+@routes.order("/rent", "Rent GPUs")
 async def get_rent(request: Request, gpus: str, hours: str, key: str, offer: str = "") -> Response:
     """Return the next transaction for renting GPUs: an approval if needed, otherwise the rental.
     The SSH key is only validated. A later transaction publishes it, once the lease has an id."""
@@ -121,7 +121,7 @@ async def _postponed_start(platform: Platform, offer_id: str) -> int | None:
     return epoch_start(first) if first > posted.first_epoch(now) else None
 
 
-@routes.wallet("/extend-lease")
+@routes.order("/extend-lease", "Extend the lease")
 async def get_extend_lease(request: Request, lease: str, hours: str) -> Response:
     """Like `get_rent`, for the hours after a lease."""
     with typed():
@@ -129,7 +129,7 @@ async def get_extend_lease(request: Request, lease: str, hours: str) -> Response
     return await simulated_step(request, plan_extension, parse_id(lease), count)
 
 
-@routes.wallet("/lease-key")
+@routes.order("/lease-key", "Publish your SSH key")
 async def get_lease_key(
     request: Request, lease: str, key: str, renews: str = "", new: str = ""
 ) -> Response:
@@ -143,7 +143,7 @@ async def get_lease_key(
     return await simulated_step(request, planner, parse_id(lease), ssh_key)
 
 
-@routes.wallet("/end-lease")
+@routes.order("/end-lease", "End the lease")
 async def get_end_lease(request: Request, lease: str) -> Response:
     return await simulated_step(request, plans.plan_end, parse_id(lease))
 

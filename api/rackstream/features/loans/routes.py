@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from itertools import pairwise
 from pathlib import Path
 from typing import Final
@@ -9,6 +10,7 @@ from typing import Final
 from fastapi import Request, Response
 from starlette.exceptions import HTTPException
 
+from rackstream.chain.plan import Plan
 from rackstream.chain.platform import Platform
 from rackstream.domain.signing.codec import parse_address
 from rackstream.errors import TransactionRefused
@@ -37,7 +39,13 @@ from rackstream.kit.web.fields import parse_dollars, parse_rate, parse_whole
 from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import parse_id, since_block, site_of
 from rackstream.kit.web.wallet import parse_clusters, simulated_step, typed, wallet_answer
-from rackstream.types import DAY_SECONDS, ClusterId
+from rackstream.types import DAY_SECONDS, Address, ClusterId
+
+_ANSWERS: Final = {
+    "agree": "Agree to the change",
+    "object": "Object to the change",
+    "execute": "Execute the change",
+}
 
 routes: Final = Routes(
     Path(__file__).parent,
@@ -89,7 +97,7 @@ async def _refinanceable(platform: Platform, found: LoansReading, now: int) -> l
     ]
 
 
-@routes.wallet("/refinance")
+@routes.order("/refinance", "Propose a new loan")
 async def get_refinance(
     request: Request, clusters: str, rank: str, rate: str, periods: str, days: str, agent: str = ""
 ) -> Response:
@@ -119,22 +127,30 @@ async def get_refinance(
     return await simulated_step(request, consents.agree, cluster_id, call)
 
 
-@routes.wallet("/consent")
+@routes.order("/consent", "Answer a proposed change")
 async def get_consent(request: Request, clusters: str, call: str, answer: str) -> Response:
     """Build the transaction that agrees to a pending call, objects to it, or executes it."""
     cluster_id = parse_clusters(clusters)[0]
-    if answer == "execute":
-        return await simulated_step(request, consents.execute, cluster_id, call)
-    planner = {"agree": consents.agree, "object": consents.object_to}.get(answer)
-    if planner is None:
+    if answer not in _ANSWERS:
         raise TransactionRefused(
             "Choose whether to agree to the change, object to it or execute it.", value=answer
         )
-    found = await find_call(site_of(request).platform, cluster_id, call)
-    return await simulated_step(request, planner, cluster_id, VehicleCall(found.target, found.data))
+
+    async def planner(platform: Platform, sender: Address) -> Plan:
+        if answer == "execute":
+            plan = await consents.execute(platform, sender, cluster_id, call)
+        else:
+            found = await find_call(platform, cluster_id, call)
+            respond = consents.agree if answer == "agree" else consents.object_to
+            plan = await respond(
+                platform, sender, cluster_id, VehicleCall(found.target, found.data)
+            )
+        return replace(plan, title=_ANSWERS[answer])
+
+    return await simulated_step(request, planner)
 
 
-@routes.wallet("/lend")
+@routes.order("/lend", "Lend to the cluster")
 async def get_lend(request: Request, clusters: str, dollars: str, rank: str = "1") -> Response:
     """Build the transaction that lends to a cluster, or the token approval that must precede it."""
     with typed():

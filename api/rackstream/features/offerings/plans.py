@@ -129,7 +129,7 @@ async def subscribe(
         done_before=done_before,
         invests_in=[cluster_id],
         party="holders",
-        summary=Summary(f"Subscribe to cluster {cluster_id}", cost, facts),
+        summary=Summary("Subscribe", "to", cost, facts, cluster_id),
     )
 
 

@@ -45,7 +45,7 @@ _OfferedClusterPath = Annotated[
 routes: Final = Routes(pathlib.Path(__file__).parent, "offerings")
 
 
-@routes.wallet("/subscribe")
+@routes.order("/subscribe", "Subscribe to shares")
 async def get_subscribe(request: Request, clusters: str, shares: str = "") -> Response:
     """Build the transaction that subscribes for shares, or the token approval that precedes it."""
     count = parse_whole_shares(shares)
@@ -59,12 +59,12 @@ def parse_whole_shares(shares: str) -> int:
     return int(count)
 
 
-@routes.wallet("/withdraw")
+@routes.order("/withdraw", "Withdraw your subscription")
 async def get_withdraw(request: Request, clusters: str) -> Response:
     return await simulated_step(request, plans.unsubscribe, parse_clusters(clusters)[0])
 
 
-@routes.wallet("/refund")
+@routes.order("/refund", "Collect your refund")
 async def get_refund(request: Request, clusters: str) -> Response:
     return await simulated_step(request, plans.refund, parse_clusters(clusters)[0])
 

@@ -117,7 +117,8 @@ async def authorise(
         payments.step("authorise", key, gateway, limit_usd6, until, text=text),
         terms=terms,
         summary=Summary(
-            "Authorise a key to spend up to",
+            "Authorise",
+            "a key to spend up to",
             limit_usd6,
             [("Who can spend it", "anybody with the key"), ("Until", utc(until))],
         ),

@@ -105,26 +105,26 @@ async def post_new_key(address: str) -> Response:
     return wallet_answer(key=key.signer.address, apiKey=key.text())
 
 
-@routes.wallet("/deposit")
+@routes.order("/deposit", "Add to your balance")
 async def get_deposit(request: Request, dollars: str) -> Response:
     with typed():
         usd6 = parse_dollars(dollars, "The amount")
     return await simulated_step(request, plans.deposit, usd6)
 
 
-@routes.wallet("/request-withdrawal")
+@routes.order("/request-withdrawal", "Request a withdrawal")
 async def get_request_withdrawal(request: Request, dollars: str) -> Response:
     with typed():
         usd6 = parse_dollars(dollars, "The amount")
     return await simulated_step(request, plans.request_withdrawal, usd6)
 
 
-@routes.wallet("/withdraw-balance")
+@routes.order("/withdraw-balance", "Withdraw from your balance")
 async def get_withdraw_balance(request: Request) -> Response:
     return await simulated_step(request, plans.withdraw)
 
 
-@routes.wallet("/authorise-key")
+@routes.order("/authorise-key", "Authorise an API key")
 async def get_authorise_key(request: Request, key: str, limit: str, days: str) -> Response:
     with typed():
         limit_usd6 = parse_dollars(limit, "The limit")
@@ -136,14 +136,14 @@ async def get_authorise_key(request: Request, key: str, limit: str, days: str) -
     )
 
 
-@routes.wallet("/open-chat")
+@routes.order("/open-chat", "Set up paid chat")
 async def get_open_chat(request: Request, key: str) -> Response:
     return await simulated_step(
         request, plans.open_session, *await _session(request, key, CHAT_BUDGET_USD6, CHAT_DAYS)
     )
 
 
-@routes.wallet("/revoke-key")
+@routes.order("/revoke-key", "Revoke an API key")
 async def get_revoke_key(request: Request, session: str = "") -> Response:
     """Build the transaction that revokes a key. `session` has the form `KEY@GATEWAY`."""
     key, _, gateway = session.partition("@")

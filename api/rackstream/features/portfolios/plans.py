@@ -169,7 +169,7 @@ def _plan(
         later=later,
         invests_in=[cluster.id for cluster in takes],
         party="holders",
-        summary=Summary("Buy shares across clusters", sum(map(cost_of, takes.values())), facts),
+        summary=Summary("Buy", "shares across clusters", sum(map(cost_of, takes.values())), facts),
     )
 
 

@@ -98,7 +98,7 @@ async def get_purchase_page(
     )
 
 
-@routes.wallet("/claim")
+@routes.order("/claim", "Claim your money")
 async def get_claim(request: Request, address: str, clusters: str) -> Response:
     """The next transaction that pays an account what it is owed in these clusters."""
     accounts = site_of(request).get(PortfolioReader).accounts
@@ -109,7 +109,7 @@ async def get_claim(request: Request, address: str, clusters: str) -> Response:
     return await next_step(request, plan)
 
 
-@routes.wallet("/purchase")
+@routes.order("/purchase", "Buy shares across clusters")
 async def get_purchase(
     request: Request,
     address: str,

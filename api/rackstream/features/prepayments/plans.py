@@ -202,7 +202,7 @@ def _summary(cluster_id: int, new: Prepayment) -> Summary:
         ("Released per day", cents(new.earned_down_usd6(new.starts_at + DAY_SECONDS))),
         ("After a sale, the rest goes to", new.refund_to or "the cluster"),
     ]
-    return Summary(f"Prepay cluster {cluster_id}", new.amount_usd6, facts)
+    return Summary("Prepay", "", new.amount_usd6, facts, cluster_id)
 
 
 async def plan_refunds(platform: Platform, sender: Address, cluster_id: int) -> Plan:

@@ -152,8 +152,8 @@ def describe_order(order: Order, takes: Sequence[Take]) -> str:
 def summarise_trade(cluster_id: int, units: int, usd6: int, *, buys: bool) -> Summary:
     lot = f"{share_count(units)} at {price(average_of(units, usd6))}"
     if buys:
-        return Summary(f"Buy shares of cluster {cluster_id}", usd6, [("You get", lot)])
-    return Summary(f"Sell shares of cluster {cluster_id}", usd6, [("You sell", lot)])
+        return Summary("Buy", "shares of", usd6, [("You get", lot)], cluster_id)
+    return Summary("Sell", "shares of", usd6, [("You sell", lot)], cluster_id)
 
 
 def summarise_offer(offer: ShareOffer) -> Summary:
@@ -165,9 +165,8 @@ def summarise_offer(offer: ShareOffer) -> Summary:
         facts.append(("Smallest trade", share_count(offer.min_shares)))
     if offer.reserved_for:
         facts.append(("Only for", offer.taker))
-    verb = "sell" if offer.is_sale else "buy"
-    title = f"Offer to {verb} shares of cluster {offer.cluster_id}"
-    return Summary(title, offer.quote_usd6(offer.shares), facts)
+    subject = f"to {'sell' if offer.is_sale else 'buy'} shares of"
+    return Summary("Offer", subject, offer.quote_usd6(offer.shares), facts, offer.cluster_id)
 
 
 def describe_quote(order: Order, takes: Sequence[Take]) -> str:

@@ -39,6 +39,7 @@ from rackstream.features.votes.messages import (
     describe_delegation,
     describe_state,
     short_id,
+    title_of,
 )
 from rackstream.features.votes.proposal import Proposal
 from rackstream.features.votes.reader import Seat, VoteReader, Votes, read_votes
@@ -48,6 +49,9 @@ from rackstream.types import Address
 
 _DELEGATION_SECONDS: Final = 30
 """The maximum time to wait for the block in which a new delegation takes effect."""
+
+_MAX_NAME: Final = 42
+"""The most characters of a change's name in a title. A name with an address is longer."""
 
 _PROCEDURE: Final = (
     "Holders have 3 days to delegate, then 7 days to vote. The proposal needs more votes for than"
@@ -138,9 +142,10 @@ async def propose(
         risks.append(too_late)
     terms = [*_terms(decisions, risks), _PROCEDURE]
     action = f"Put this to the vote of cluster {cluster_id}."
+    title = _title("Propose", decisions)
     delegation = await _self_delegation(seat, proposer)
     if not await _qualifies(platform, seat, proposer, delegates_first=delegation is not None):
-        return Plan.of(delegation, terms=terms, later=[action])
+        return Plan.of(delegation, terms=terms, later=[action], title=title)
     arguments = targets, [0] * len(calls), calldatas
     # The id is the hash of calls and text, and can be used only once.
     for attempt in count(1):
@@ -152,7 +157,13 @@ async def propose(
         if not await seat.governor.read("proposalSnapshot", proposal_id):
             break
     proposal = seat.governor.step("propose", *arguments, description, text=action)
-    return Plan.of(delegation, proposal, terms=terms)
+    return Plan.of(delegation, proposal, terms=terms, title=title)
+
+
+def _title(verb: str, decisions: Sequence[Decision]) -> str:
+    """Title a plan by its change. A change without a short name is only in the plan's terms."""
+    name = title_of(decisions)
+    return f"{verb}: {name}" if len(name) <= _MAX_NAME else f"{verb} a change to the cluster"
 
 
 async def withdraw(platform: Platform, proposer: Address, cluster_id: int, prefix: str) -> Plan:
@@ -194,6 +205,7 @@ async def cast(
             *(grave_risk(describe_delegation(each)) for each in proposal.related_delegations),
             "A vote is final.",
         ],
+        title="Abstain from the vote" if choice == "abstain" else f"Vote {choice} the proposal",
     )
 
 
@@ -232,7 +244,8 @@ async def complete(platform: Platform, sender: Address, cluster_id: int, prefix:
     risks = await VoteReader(platform).risks(votes.seat, decisions, block)
     terms = [*_terms((), risks), *(term for part in parts for term in part.terms)]
     steps = {(step.to, step.data): step for part in parts for step in part.steps}
-    return Plan.of(*steps.values(), terms=list(dict.fromkeys(terms)))
+    title = _title("Complete", decisions)
+    return Plan.of(*steps.values(), terms=list(dict.fromkeys(terms)), title=title)
 
 
 async def hand_over(

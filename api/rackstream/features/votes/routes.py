@@ -92,7 +92,7 @@ async def votes_page(
     )
 
 
-@routes.wallet("/delegate")
+@routes.order("/delegate", "Choose who votes with your shares")
 async def get_delegate(request: Request, address: str, clusters: str, to: str = "") -> Response:
     """Return the transaction that delegates votes. `to` is an address, `nobody`, or empty to
     delegate to the voter itself."""
@@ -101,7 +101,7 @@ async def get_delegate(request: Request, address: str, clusters: str, to: str = 
     return await simulated_step(request, plans.delegate, parse_clusters(clusters)[0], delegate)
 
 
-@routes.wallet("/propose")
+@routes.order("/propose", "Make a proposal")
 async def get_propose(
     request: Request, clusters: str, change: str, account: str = "", text: str = ""
 ) -> Response:
@@ -160,25 +160,25 @@ async def _wanted(
     raise TransactionRefused("Choose what to propose.", value=change)
 
 
-@routes.wallet("/vote")
+@routes.order("/vote", "Cast your vote")
 async def get_vote(request: Request, clusters: str, proposal: str, choice: str) -> Response:
     if choice not in messages.CHOICES:
         raise TransactionRefused("Vote for, against, or abstain.", value=choice)
     return await simulated_step(request, plans.cast, parse_clusters(clusters)[0], proposal, choice)
 
 
-@routes.wallet("/execute-proposal")
+@routes.order("/execute-proposal", "Execute the vote’s result")
 async def get_execute(request: Request, clusters: str, proposal: str) -> Response:
     return await simulated_step(request, plans.execute, parse_clusters(clusters)[0], proposal)
 
 
-@routes.wallet("/complete-proposal")
+@routes.order("/complete-proposal", "Complete the change")
 async def get_complete(request: Request, clusters: str, proposal: str) -> Response:
     planner = in_turn(request, plans.complete)
     return await simulated_step(request, planner, parse_clusters(clusters)[0], proposal)
 
 
-@routes.wallet("/withdraw-proposal")
+@routes.order("/withdraw-proposal", "Withdraw your proposal")
 async def get_withdraw(request: Request, clusters: str, proposal: str) -> Response:
     return await simulated_step(request, plans.withdraw, parse_clusters(clusters)[0], proposal)
 

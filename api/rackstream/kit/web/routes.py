@@ -51,8 +51,13 @@ class Routes:
         return self.pages.api_route(path, methods=["GET", "HEAD"])
 
     def wallet(self, path: str) -> Callable[[_Endpoint], _Endpoint]:
-        """Declare a route below `/portfolio/{address}` that returns a transaction to sign."""
+        """Declare a route below `/portfolio/{address}` that answers the pages' scripts."""
         return self.wallets.get(path)
+
+    def order(self, path: str, title: str) -> Callable[[_Endpoint], _Endpoint]:
+        """Declare a wallet route that returns a transaction to sign. Its review has this `title`,
+        unless the plan has a more exact one."""
+        return self.wallets.get(path, summary=title)
 
     def api(
         self, path: str, summary: str, *errors: int, tag: str = "", reads_chain: bool = True

@@ -91,7 +91,9 @@ async def next_step(request: Request, plan: Plan, **fields: str) -> Response:
         notices = await site.order_terms(plan.invests_in, plan.party, buyer)
     repeated = [grave_risk(plan.done_before)] if plan.done_before else []
     terms = [_listed(term) for term in (*repeated, *notices, *plan.terms) if term]
-    review = Review.of(replace(plan, terms=terms))
+    title = plan.title or request.scope["route"].summary
+    assert title, "the route is declared with `Routes.order`"
+    review = Review.of(replace(plan, terms=terms, title=title))
     sent, fields = (plan.steps, {}) if is_batch(request) else ([step], fields)
     return wallet_answer(
         **await _gas_fields(request, plan.steps),
@@ -112,10 +114,10 @@ async def next_step(request: Request, plan: Plan, **fields: str) -> Response:
 
 
 async def _name(site: Site, plan: Plan) -> str:
-    """Return the name of the one cluster that an order is about, or else an empty string."""
-    if plan.summary is None or len(plan.invests_in) != 1:
+    """Return the name of the cluster in an order's title, or else an empty string."""
+    if plan.summary is None or plan.summary.cluster_id is None:
         return ""
-    share = await site.platform.share(plan.invests_in[0])
+    share = await site.platform.share(plan.summary.cluster_id)
     return str(await share.read("name"))
 
 

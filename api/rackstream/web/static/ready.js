@@ -61,6 +61,8 @@
       'needs-check': !done.admission && !isOpen && !terms.admitAll,
       'needs-no-check': !done.admission && !isOpen && terms.admitAll,
       admitted: done.admission,
+      ended: own?.hasAdmissionEnded,
+      'not-ended': !own?.hasAdmissionEnded,
       pending: state === 'pending',
       check: application?.checkUrl,
       approved: isOpen && state === 'approved',

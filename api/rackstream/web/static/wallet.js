@@ -39,11 +39,17 @@ const wallet = (() => {
     }
   }
 
+  /** A halt that is a normal part of the way, and no error. It has one choice, which takes the place of the form's button. */
+  class NextStep extends Halt {}
+
+  const stateOf = (error) => (error instanceof NextStep ? 'next' : 'refused');
   const short = (address) => `${address.slice(0, 6)}…${address.slice(-4)}`;
   const isSame = (one, other) => one.toLowerCase() === other.toLowerCase();
   const pause = (milliseconds) => new Promise((done) => { setTimeout(done, milliseconds); });
   const codeOf = (error) => error?.data?.originalError?.code ?? error?.code;
   const asSentence = (text) => `${text[0].toUpperCase()}${text.slice(1).replace(/\.?$/, '.')}`;
+  /** Joins the results of an order's steps. Several steps can have the same result. */
+  const joined = (earlier, text) => (earlier === text ? text : [earlier, text].filter(Boolean).join('\n'));
   const element = (tag, properties) => Object.assign(document.createElement(tag), properties);
 
   /** Reads a value that outlasts the page, or writes it. Without storage it lasts as long as the page. */
@@ -115,7 +121,7 @@ const wallet = (() => {
     return REASONS[codeOf(error)] ?? `${problem} It says: ${error?.message ?? error}`;
   };
 
-  const refuse = (place, error) => show(place, 'refused', wordsOf(error), (error?.choices ?? []).map(buttonOf));
+  const refuse = (place, error) => show(place, stateOf(error), wordsOf(error), (error?.choices ?? []).map(buttonOf));
 
   /* Wallets: { id, name, provider }. */
 
@@ -175,7 +181,7 @@ const wallet = (() => {
     return `/ready?${new URLSearchParams({ ...job.fields, kind, clusters, page: page.href.slice(page.origin.length) })}`;
   };
 
-  /** Somebody who cannot invest yet lands on the checklist. The local chain has quicker ways beside the refusal. */
+  /** Somebody who cannot invest yet lands on the checklist. On the local chain, the page only links to it. */
   const toChecklist = (error, job) => {
     if (isInvestment(job) && !hasTestAccount) location.assign(checklistOf(job));
     if (location.pathname !== '/ready') error.choices.push(['Get ready', checklistOf(job)]);
@@ -285,22 +291,21 @@ const wallet = (() => {
     }
   };
 
-  /** A refusal, with a link to get what the account or its loan wallet lacks. */
+  /** Turns a refusal into the next step, if the account or its loan wallet only lacks something that the pages can provide. */
   const withRemedy = async (place, account, error, job, retry) => {
     if (error.problem === 'loan-wallet-not-admitted') {
       const cluster = Number(job.clusters), wish = { kind: 'loan-wallet', clusterId: cluster };
       const admit = () => ask('/test-account/loan-wallet', { address: account, cluster }).then(retry, (failure) => refuse(place, failure));
-      if (hasTestAccount) error.choices.push(['Admit my loan wallet', admit]);
-      else if (hasAdmissions) return new Halt('A loan wallet will hold your pledged shares. It must be admitted first, which costs nothing.', ['Admit my loan wallet', () => start(place, { kind: 'apply', wish, onDone: retry })]);
-      else if (kycUrl) error.choices.push(['Ask my KYC provider', kycUrl]);
+      const apply = () => start(place, { kind: 'apply', wish, onDone: retry });
+      const choice = hasTestAccount || hasAdmissions ? ['Admit my loan wallet', hasTestAccount ? admit : apply] : kycUrl && ['Ask my KYC provider', kycUrl];
+      if (choice) return new NextStep('A loan wallet will hold your pledged shares. It must be admitted first, which you do only once.', choice);
     }
     const status = isInvestment(job) && await ask(`/portfolio/${account}/account`).catch(() => null);
     if (!status) return error;
-    if (!status.isAdmitted && hasTestAccount) error.choices.push(['Admit me as an investor', () => useFaucet(place, 'admission')]);
+    if (!status.isAdmitted) return toChecklist(new NextStep('To invest, your wallet must first be admitted.'), job);
+    if (status.dollars === '$0.00') return toChecklist(new NextStep('To invest, your wallet first needs dollars.'), job);
     // A refusal for lack of money names the balance.
-    const lacksDollars = error.message.includes(status.dollars);
-    if (!status.isAdmitted || (lacksDollars && status.dollars === '$0.00')) return toChecklist(error, job);
-    if (lacksDollars) error.choices.push(['Add dollars', checklistOf(job)]);
+    if (error.message.includes(status.dollars)) error.choices.push(['Add dollars', checklistOf(job)]);
     return error;
   };
 
@@ -338,9 +343,9 @@ const wallet = (() => {
     const forget = () => { if (isShown()) unconfirmed.forget(order()); };
     // Keep the results of earlier steps in view, especially if a later one fails.
     const say = (state, text, more = []) => {
-      if (isShown()) show(place, state, [earlier, text].filter(Boolean).join('\n'), [...more, ...(job.links ?? []).map(buttonOf)]);
+      if (isShown()) show(place, state, joined(earlier, text), [...more, ...(job.links ?? []).map(buttonOf)]);
     };
-    const end = (error) => say('refused', wordsOf(error), (error?.choices ?? []).map(buttonOf));
+    const end = (error) => say(stateOf(error), wordsOf(error), (error?.choices ?? []).map(buttonOf));
 
     /** A request to the wallet, which may take as long as the visitor needs. */
     const request = async (method, params) => {
@@ -549,7 +554,7 @@ const wallet = (() => {
         outcome = await follow(step, hash, watch);
         for (const [name, value] of Object.entries(step.fields)) query.set(name, value);
         if (!step.hasMore || !outcome.hasSucceeded) return outcome;
-        if (!step.isApproval) earlier = [earlier, outcome.text].filter(Boolean).join('\n');
+        if (!step.isApproval) earlier = joined(earlier, outcome.text);
         if (!isTestAccount) await catchUp(outcome.block);
         last = step;
       }
@@ -667,6 +672,11 @@ const wallet = (() => {
     const { sign, clusters, watch, symbol, account } = button.dataset;
     if (account) ACCOUNT_BUTTONS[account](button);
     else begin(button, watch ? { kind: 'watch', token: watch, symbol } : { kind: sign, clusters });
+  });
+  // A changed order gets its own button back.
+  document.addEventListener('input', ({ target: { form } }) => {
+    const place = form?.matches('[data-sign]') && placeOf(form);
+    if (place?.dataset?.state === 'next') show(place, 'done', '');
   });
   document.addEventListener('submit', (event) => {
     const form = event.target.closest('form[data-sign]');

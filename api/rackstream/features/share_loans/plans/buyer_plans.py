@@ -76,7 +76,7 @@ async def plan_purchase(context: ShareLoanContext, loan: ShareLoanId, units: int
         terms=await read_share_warnings(context.platform, loan.cluster_id),
         invests_in=[loan.cluster_id],
         party="holders",
-        summary=Summary(f"Buy collateral of cluster {loan.cluster_id}", total, [("Terms", text)]),
+        summary=Summary("Buy", "collateral of", total, [("Terms", text)], loan.cluster_id),
         done_before=done_before,
     )
     platform = context.platform
