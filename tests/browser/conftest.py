@@ -246,6 +246,14 @@ async def keep_picture(page: Page, name: str) -> None:
         await page.screenshot(path=SCREENSHOTS / f"{name}.png", full_page=True)
 
 
+async def connect(page: Page, wallet: BrowserWallet, account: AccountAPI) -> None:
+    """Connect an account on a page with a personal part, and wait until that part is shown."""
+    wallet.accounts = [account.address]
+    await page.evaluate("wallet.begin(document.querySelector('.account'), { kind: 'connect' })")
+    await page.wait_for_url(f"**/*for={account.address}*")
+    await page.evaluate("renewFigures()")
+
+
 async def follow(link: Locator) -> None:
     """Click a link, and wait until the next page's scripts have run."""
     async with link.page.expect_navigation():

@@ -112,7 +112,7 @@ async def test_pages__good_day_and_auction__fit_one_screen_and_warn(
     best, middle, worst = (
         f"{(case['returnBps'] + 50) // 100}%".replace("-", "−") for case in cases
     )
-    for path in ("/", "/market", "/cluster/1", "/cluster/1/market"):
+    for path in ("/", "/market", "/cluster/1"):
         await page.goto(path)
         await expect(page.locator(":is(.card .return, .head) .big").first).to_contain_text(
             f"{middle} a year, middle case"
@@ -122,6 +122,10 @@ async def test_pages__good_day_and_auction__fit_one_screen_and_warn(
             await expect(page.locator(".range").first).to_have_accessible_name(name)
         else:
             await expect(page.locator(".card .return").first).to_contain_text(f"{worst} to {best}")
+    await page.goto("/cluster/1/market")
+    await expect(page.locator(".head .return")).to_contain_text(
+        f"{middle} a year, middle case ({worst} to {best}"
+    )
     await page.goto("/cluster/2")
     await check_first_screen(
         page, "unprotected", MAX_WORDS, ".risks >> text=The issuer decides alone"

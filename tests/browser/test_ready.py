@@ -9,7 +9,7 @@ import pytest
 from ape import chain, networks
 from playwright.async_api import expect
 
-from tests.browser.conftest import ORIGIN, Market, follow
+from tests.browser.conftest import ORIGIN, Market, connect, follow
 from tests.browser.first_screen import check_first_screen
 from tests.browser.test_pages import check_looks
 from tests.browser.test_share_loans import submit
@@ -210,12 +210,12 @@ async def test_buy__batch_refused__offers_single_steps(open_page, wallet, relaye
 
 
 async def test_borrow__new_loan_wallet__is_admitted_on_request(open_page, marketplace, wallet):
-    page = await open_page("/cluster/1/share-loans")
+    page = await open_page("/cluster/1/share-loans#lend")
     await submit(
         page, "lend", expected_note="is posted", dollars="20000", limit="15", rate="11", notice="7"
     )
-    wallet.accounts = [marketplace.other_holder.address]
-    await page.get_by_label("11.00%").check()
+    await connect(page, wallet, marketplace.other_holder)
+    await page.click("#lend .sides >> text=Borrow")
     await submit(page, "borrow", expected_note="must be admitted first", dollars="7500")
 
     await page.get_by_role("button", name="Admit my loan wallet").click()

@@ -8,7 +8,7 @@ import pytest
 from ape import chain
 from playwright.async_api import expect
 
-from tests.browser.conftest import Market, keep_picture
+from tests.browser.conftest import Market, follow, keep_picture
 from tests.browser.test_pages import LOOKS, check_looks, faults
 from tests.support.contracts.scenario import SHARE, USD, current_epoch
 from tests.support.features.marketplace import Marketplace
@@ -29,11 +29,12 @@ async def test_trade__post_buy_sell_and_cancel__each_by_wallet(open_page, market
 
     # The holder offers 400 shares, with two transactions: an approval and the offer.
     page = await open_page("/cluster/1/market")
-    await page.select_option("#post [name=side]", "sell")
-    await page.fill("#post [name=shares]", "400")
-    await page.fill("#post [name=price]", "30.40")
-    await page.click("#post button")
-    await expect(page.locator("#post .note")).to_contain_text("is posted")
+    await page.click("#buy >> text=Sell")
+    await page.fill("#sell-amount", "400")
+    await page.fill("#sell-price", "30.40")
+    await expect(page.locator("#sell output")).to_contain_text("$12,160.00 for 400 shares, if")
+    await page.click("#sell form .button")
+    await expect(page.locator("#sell .note")).to_contain_text("is posted")
     assert [sent["to"] for sent in wallet.sent()] == [
         marketplace.share.address,
         marketplace.market.address,
@@ -41,6 +42,7 @@ async def test_trade__post_buy_sell_and_cancel__each_by_wallet(open_page, market
 
     # The newcomer tries to buy too few, and then buys $7,600 / $30.40 = 250 shares.
     wallet.accounts = [marketplace.newcomer.address]
+    await page.click("#sell >> text=Buy")
     await page.fill("#buy-amount", "80 shares")
     await page.click("#buy form .button")
     await expect(page.locator("#buy .note")).to_have_text(
@@ -52,19 +54,18 @@ async def test_trade__post_buy_sell_and_cancel__each_by_wallet(open_page, market
     await expect(page.locator("#buy output")).to_contain_text("get 250 shares for $7,600.00")
     await page.click("#buy form .button")
     await expect(page.locator("#buy .note")).to_have_text("You bought 250 shares for $7,600.00.")
-    await expect(page.locator("#trades")).to_contain_text("$7,600.00")
-
-    await expect(page.locator("#position")).to_contain_text("Your 250 shares")
+    await expect(page.locator("#trades")).to_contain_text("You bought 250 at $30.40")
     await expect(page.locator("#buy .balance")).to_contain_text("$42,400.00 in your wallet")
 
     # The newcomer sells 50 of them to the $29 bid.
     await page.click("#buy >> text=Sell")
+    await page.click("#sell >> text=New order")
     await page.fill("#sell-amount", "all")
     await expect(page.locator("#sell-amount")).to_have_value("250")
     await page.fill("#sell-amount", "50")
     await page.click("#sell form .button")
     # The result stays when the last offer is gone.
-    await expect(page.locator("#sell")).to_contain_text("Nobody offers to buy")
+    await expect(page.locator("#book")).to_contain_text("Nobody offers to buy")
     await expect(page.locator("#sell .note")).to_have_text("You sold 50 shares for $1,450.00.")
     assert marketplace.share.balanceOf(marketplace.newcomer) == 200 * SHARE
     assert marketplace.stablecoin.balanceOf(marketplace.holder) == 7_600 * USD
@@ -72,8 +73,7 @@ async def test_trade__post_buy_sell_and_cancel__each_by_wallet(open_page, market
 
     # The holder cancels the rest of the offer.
     wallet.accounts = [marketplace.holder.address]
-    await page.click("#buy-offers td a")
-    await page.wait_for_url("**/portfolio/*/market")
+    await page.goto(f"/portfolio/{marketplace.holder.address}/market")
     await page.get_by_label("Sell at $30.40").check()
     await page.click("#offers button")
     await expect(page.locator("#offers .note")).to_contain_text("is cancelled")
@@ -84,24 +84,23 @@ async def test_post__far_below_the_bid__is_signed_only_after_the_warning_is_ackn
     open_page, marketplace, wallet
 ):
     marketplace.post(marketplace.other_holder, is_sale=False, price_usd6=29 * USD)
-    page = await open_page("/cluster/1/market", reviews=True)
-    await page.select_option("#post [name=side]", "sell")
-    await page.fill("#post [name=shares]", "400")
-    await page.fill("#post [name=price]", "3.04")
-    await page.click("#post form button")
+    page = await open_page("/cluster/1/market#sell", reviews=True)
+    await page.fill("#sell-amount", "400")
+    await page.fill("#sell-price", "3.04")
+    await page.click("#sell form .button")
     await expect(page.locator(".review .warning").first).to_contain_text("89% below the best bid")
     await check_looks(page, "review")
 
     # Without "I accept", the review's button signs nothing.
     await page.click(".review .button")
     await page.click(".review >> text=Cancel")
-    await expect(page.locator("#post .note")).to_have_text("Nothing was sent.")
+    await expect(page.locator("#sell .note")).to_have_text("Nothing was sent.")
     assert not wallet.sent()
 
-    await page.click("#post form button")
+    await page.click("#sell form .button")
     await page.get_by_label("I accept").check()
     await page.click(".review .button")
-    await expect(page.locator("#post .note")).to_contain_text("is posted")
+    await expect(page.locator("#sell .note")).to_contain_text("is posted")
 
 
 async def test_buy__reloaded_while_the_wallet_sends__shows_that_trade(
@@ -180,11 +179,13 @@ async def test_terms__first_on_a_page__are_explained_also_after_a_renewal(open_p
 async def test_choice__offer_replaced_by_a_dearer_one__is_dropped(open_page, marketplace):
     _, offer = marketplace.post(marketplace.other_holder, price_usd6=30_400_000)
     page = await open_page("/cluster/1/market")
-    await page.get_by_label("$30.40").check()
+    await follow(page.get_by_role("link", name="Buy at $30.40"))
+    await expect(page.get_by_label("Take only the offer at $30.40")).to_be_checked()
     marketplace.market.cancel(offer, sender=marketplace.other_holder)
     marketplace.post(marketplace.other_holder, price_usd6=90 * USD)
     await page.evaluate("renewFigures()")
-    await expect(page.get_by_label("$90.00")).not_to_be_checked()
+    await expect(page.locator("#book")).to_contain_text("$90.00")
+    await expect(page.locator("#buy [name=offer]")).to_have_count(0)
 
 
 async def test_market_pages__in_each_look__are_accessible_and_fit(open_page, marketplace):

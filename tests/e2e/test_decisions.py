@@ -111,7 +111,7 @@ async def replace_operator(story):
     for days, button, outcome in (
         (3, "For", "Your 450 votes count: for"),
         (7, "Execute the result", "is executed"),
-        (14, "Complete the change", "confirmed"),
+        (14, "Complete the change", "The approved call is executed"),
     ):
         await story.pass_days(days, uptime=0)
         await story.open(HOLDER, "/cluster/1")

@@ -20,10 +20,11 @@ from rackstream.features.share_loans.reader.cache import ShareLoanCache
 from rackstream.features.trades.book_value import read_book_value
 from rackstream.features.trades.plans.planner import DEFAULT_HOURS, MAX_HOURS
 from rackstream.features.trades.reader import TradeCache
-from rackstream.kit.web.routes import ROWS, Routes
-from rackstream.kit.web.site import Site, parse_id, since_block, site_of
+from rackstream.kit.web.routes import FIRST_ROWS, ROWS, Routes
+from rackstream.kit.web.site import Site, parse_id, since_block, site_of, visitor_of
 from rackstream.types import ClusterId
 from rackstream.web.cards import read_cards
+from rackstream.web.order_book import OrderBook
 from rackstream.web.overviews import CLUSTERS_A_PAGE, Overviews
 
 TRADES: Final = 20
@@ -81,23 +82,30 @@ async def _borrowing(site: Site, reading: BlockReader, after: int) -> list[Clust
 
 @routes.page("/cluster/{cluster_id}/market")
 async def get_cluster_market(request: Request, cluster_id: str, offer: str = "") -> Response:
-    """Show a cluster's offers and trades, and forms to buy and sell with `offer` preselected."""
+    """Show a cluster's order book and trades, the visitor's offers, and a ticket with `offer`
+    chosen."""
+    visitor = visitor_of(request)
+    shows_all = "all" in request.query_params
     site = site_of(request)
     reading = await site.get(ChainReader).since(since_block(request))
     trades = site.get(TradeCache)
     number = reading.known(parse_id(cluster_id))
-    (card,), book, collateral = await asyncio.gather(
+    (card,), offers, collateral = await asyncio.gather(
         read_cards(site, reading, [await reading.cluster(number)]),
         trades.offers(reading.block, number),
-        site.get(ShareLoanCache).for_sale(reading.block, ROWS, number),
+        trades.collateral(reading.block, number),
     )
     offering = card.offering.reading if card.offering else None
+    whole = OrderBook.of(offers, collateral)
+    latest = await trades.trades(reading.block, number, TRADES)
+    shown_trades = latest if shows_all else latest[:FIRST_ROWS]
     return site.page(
         "cluster_market.html",
         reading=reading,
         cluster=card.priced.cluster,
         priced=card.priced,
-        chosen=offer,
+        visitor=visitor,
+        chosen=next((posted for posted in offers if posted.id.hex() == offer), None),
         notices=card.notices,
         protections=card.protections,
         outlook=card.outlook,
@@ -106,11 +114,12 @@ async def get_cluster_market(request: Request, cluster_id: str, offer: str = "")
         book=await read_book_value(site.get(NoticeReader), reading, number),
         warnings=refund_warnings(offering),
         offering=offering,
-        asks=[posted for posted in book if posted.terms.is_sale],
-        bids=[posted for posted in book if not posted.terms.is_sale],
-        collateral=collateral,
-        trades=await trades.trades(reading.block, number, TRADES),
-        rows=ROWS,
+        whole=whole,
+        shown=whole.best(ROWS if shows_all else FIRST_ROWS, visitor),
+        own_offers=[posted for posted in offers if posted.terms.maker == visitor][:ROWS],
+        trades=shown_trades,
+        has_more_trades=shown_trades != latest,
+        shows_all=shows_all,
         default_hours=DEFAULT_HOURS,
         max_hours=MAX_HOURS,
     )

@@ -363,12 +363,16 @@ async def _describe(  # noqa: C901 - a flat table of cases
                 receipt
             )
             return "\n".join(trade_messages.describe_outcome([log], call.account) for log in trades)
-        case "ShareMarket":
-            return trade_messages.describe_outcome(events, call.account)
+        case "ShareMarket" | "ShareLoans" if events[0].name == "OfferPosted":
+            return "Your offer is posted."
+        case "ShareMarket" | "ShareLoans" if events[0].name == "OfferCancelled":
+            return "Your offer is cancelled."
         case "Leases":
             return lease_messages.describe_outcome(events[0])
         case "InferencePayments":
             return payment_messages.describe_outcome(events[0])
+        case "ShareLoans" if events[0].name == "Borrowed":
+            return share_loan_messages.describe_receipt(events[0])
         case "ShareLoans":
             of_loan = _loan_events(events[0], call.contract.decode_logs(receipt.logs))
             return share_loan_messages.describe_outcome(of_loan)

@@ -20,10 +20,10 @@ from rackstream.features.outlooks.reader import OutlookReader
 from rackstream.features.trades.book_value import read_book_value
 from rackstream.features.trades.messages import describe_quote
 from rackstream.features.trades.orders import average_of, cost_of, units_of
-from rackstream.features.trades.plans.planner import near_market
+from rackstream.features.trades.plans.planner import OfferDraft, near_market
 from rackstream.features.trades.reader import TradeCache
-from rackstream.features.trades.routes import parse_order
-from rackstream.formatting import cents, counted
+from rackstream.features.trades.routes import parse_draft, parse_order
+from rackstream.formatting import UNIT, cents, counted, share_count
 from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import Site, since_block, site_of
 from rackstream.kit.web.wallet import parse_clusters, wallet_answer
@@ -57,13 +57,15 @@ class Earnings:
 
 
 @routes.wallet("/quote")
-async def get_quote(request: Request, address: str) -> Response:
+async def get_quote(request: Request, address: str, price: str = "") -> Response:
     """Quote an order on the market. Does not check who may hold the shares."""
     site = site_of(request)
     order = parse_order(request)
     reading = await site.get(ChainReader).since(since_block(request))
     trades = site.get(TradeCache)
     cluster_id = reading.known(order.cluster_id)
+    if price.strip():
+        return await _quote_offer(site, reading, parse_draft(request))
     taker = parse_address(address, "address")
     quotes = await trades.quotes(reading.block, cluster_id)
     offers = await trades.best_offers(
@@ -77,6 +79,17 @@ async def get_quote(request: Request, address: str) -> Response:
     price_usd6 = average_of(units_of(takes), cost_usd6)
     prospects = await _prospects(site, reading, cluster_id, price_usd6, cost_usd6)
     return wallet_answer(text=text, cost=cents(cost_usd6), prospects=prospects)
+
+
+async def _quote_offer(site: Site, reading: BlockReader, draft: OfferDraft) -> Response:
+    usd6 = draft.shares * draft.price_usd6 // UNIT
+    verb = "get" if draft.is_sale else "pay"
+    text = f"You {verb} {cents(usd6)} for {share_count(draft.shares)}, if it is taken."
+    if draft.is_sale or not usd6:
+        return wallet_answer(text=text)
+    cluster_id = reading.known(draft.cluster_id)
+    prospects = await _prospects(site, reading, cluster_id, draft.price_usd6, usd6)
+    return wallet_answer(text=text, cost=cents(usd6), prospects=prospects)
 
 
 @routes.wallet("/subscription-quote")

@@ -42,6 +42,10 @@ class LoanOffer(NamedTuple):
         """Compute the most that can be borrowed against `shares`, rounded down."""
         return max(shares - min_holding, 0) * self.limit_usd6_per_share // UNIT
 
+    def monthly_interest_usd6(self, principal_usd6: int) -> int:
+        """Compute the interest of 30 days, rounded down."""
+        return principal_usd6 * self.rate_bps * 30 // (10_000 * 365)
+
     def collateral_up(self, amount_usd6: int, min_holding: int) -> int:
         """Compute the fewest shares needed as collateral for this amount, rounded up."""
         return -(-amount_usd6 * UNIT // self.limit_usd6_per_share) + min_holding

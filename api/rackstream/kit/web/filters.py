@@ -10,7 +10,7 @@ from html import escape
 from typing import Final
 
 from rackstream import formatting
-from rackstream.formatting import LAST_DATE, price, short
+from rackstream.formatting import LAST_DATE, UNIT, price, short
 from rackstream.types import DAY_SECONDS, EPOCH_SECONDS
 
 _TIME: Final = re.compile(r"(\d{4}-\d\d-\d\d) (\d\d:\d\d)(?: UTC|(?= to \d{4}-))")
@@ -20,6 +20,19 @@ _ADDRESS: Final = re.compile(r"\b0x[0-9a-fA-F]{40}\b")
 def money(usd6: int) -> str:
     """Format an amount as dollars and cents. Below one cent, show all decimals."""
     return price(usd6) if abs(usd6) < 10_000 else formatting.dollars(usd6)
+
+
+def rough_dollars(usd6: int) -> str:
+    """Format an amount for a glance: whole dollars from $100 on, rounded to the nearest."""
+    if usd6 < 100 * UNIT:
+        return formatting.cents(usd6)
+    return formatting.dollars(usd6 + UNIT // 2, decimals=0)
+
+
+def rough_shares(units: int) -> str:
+    """Format shares for a glance, rounded down: whole ones from 100 on, else two decimals."""
+    step = UNIT if units >= 100 * UNIT else UNIT // 100
+    return formatting.shares(units // step * step or units)
 
 
 def percent(part: int, whole: int) -> str:
@@ -122,6 +135,8 @@ FILTERS = {
     "share_count": formatting.share_count,
     "price": price,
     "money": money,
+    "rough_dollars": rough_dollars,
+    "rough_shares": rough_shares,
     "at_least": formatting.at_least,
     "cents": formatting.cents,
     "percent": percent,

@@ -19,6 +19,9 @@ from rackstream.service.web.openapi import problems
 ROWS: Final = 50
 """The maximum rows of a list on a web page, since anybody can add rows. The API has no limit."""
 
+FIRST_ROWS: Final = 3
+"""The rows of a list beside a ticket, until the reader asks for all of them."""
+
 _Endpoint = TypeVar("_Endpoint", bound=Callable[..., Any])
 
 

@@ -16,6 +16,7 @@ from rackstream.chain.plan import Party
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
 from rackstream.clock import Clock
+from rackstream.domain.signing.codec import parse_address
 from rackstream.kit.caches import missing_parts
 from rackstream.kit.web import charts
 from rackstream.kit.web.filters import FILTERS
@@ -129,6 +130,12 @@ def since_block(request: Request) -> int:
     """Parse the query parameter `since`: the block of the visitor's last transaction, or 0."""
     text = request.query_params.get("since", "")
     return int(text) if text.isascii() and text.isdecimal() and len(text) <= 20 else 0
+
+
+def visitor_of(request: Request) -> Address | None:
+    """Parse the query parameter `for`: the connected wallet, on pages with a personal part."""
+    text = request.query_params.get("for")
+    return parse_address(text, "for") if text else None
 
 
 def parse_id(text: str) -> int:

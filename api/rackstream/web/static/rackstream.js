@@ -115,6 +115,11 @@ document.addEventListener('DOMContentLoaded', () => {
       for (const part of document.querySelectorAll('.incomplete, main, footer')) {
         renew(part, page.querySelector(part.matches('.incomplete') ? '.incomplete' : part.localName));
       }
+      // Parts of a used form that show figures, and so are not left alone.
+      for (const part of document.querySelectorAll('[data-state] [data-current]')) {
+        const fresh = page.getElementById(part.id);
+        if (fresh) renew(part, fresh);
+      }
       root.dataset.now = page.documentElement.dataset.now;
       start();
       document.dispatchEvent(new Event('renewed'));

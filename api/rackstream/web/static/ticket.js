@@ -41,7 +41,7 @@
 
   const showQuote = (form) => {
     const { text = '', prospects = '' } = quotes.get(form) ?? {};
-    form.querySelector('output').textContent = text;
+    for (const output of form.querySelectorAll('output')) output.textContent = text;
     for (const part of form.querySelectorAll('.prospects')) part.innerHTML = prospects.trim();
     form.querySelectorAll('.readiness').forEach(showReadiness);
   };
@@ -52,14 +52,15 @@
       part.textContent = amount ? BALANCES[part.dataset.own](amount) : '';
       part.nextElementSibling.hidden = !amount || !numberOf(amount);
     }
-    document.getElementById('position').innerHTML = own.position ?? '';
+    for (const place of document.querySelectorAll('#position')) place.innerHTML = own.position ?? '';
     for (const place of document.querySelectorAll('#own-part')) place.innerHTML = own.part ?? '';
     if (payoutBox()) payoutBox().innerHTML = own.payout ?? plainPayout;
     document.querySelectorAll('.ticket form').forEach(showQuote);
   };
 
   const readOwn = async () => {
-    const account = address(), { clusters } = document.getElementById('position').dataset;
+    const account = address(), clusters = document.getElementById('position')?.dataset.clusters;
+    if (!clusters) return;
     const found = account && await Promise.all(['account', `position?${query(clusters)}`].map((path) => ask(`/portfolio/${account}/${path}`).catch(() => ({}))));
     if (account !== address()) return;
     own = Object.assign({}, ...found ?? []);
@@ -69,6 +70,7 @@
   /** Only the server reads what was typed. */
   const showTotal = async (form) => {
     const fields = fieldsOf(form), output = form.querySelector('output');
+    if (!output) return;
     const typed = form.querySelector('.field input').value;
     const isCurrent = () => JSON.stringify(fieldsOf(form)) === JSON.stringify(fields);
     await wallet.pause(TYPING_MS);
@@ -101,7 +103,7 @@
     place.querySelector('.note').after(prospects);
     place.append(again);
     receipt.firstChild.focus();
-    form.querySelector('.field input').value = '';
+    for (const field of form.querySelectorAll('.field input')) field.value = '';
     quotes.delete(form);
     showQuote(form);
   };
@@ -122,13 +124,14 @@
   document.addEventListener('input', ({ target }) => {
     const ticket = target.form?.closest('.ticket');
     if (!ticket) return;
-    if (/^(all|max)$/i.test(target.value)) fillMax(target.form);
-    // An offer was chosen in the list beside the ticket.
-    if (target.type === 'radio') location.hash = ticket.id;
+    if (/^(all|max)$/i.test(target.value) && target === target.form.querySelector('.field:has(+ .balance) input')) fillMax(target.form);
     showTotal(target.form);
   });
   document.addEventListener('account', readOwn);
-  document.addEventListener('ordered', ({ target }) => { if (target.closest('.ticket')) showReceipt(target); });
+  document.addEventListener('ordered', ({ target }) => {
+    if (target.closest('.ticket .claim')) showReceipt(target);
+    else if (target.closest('.ticket')) target.reset();
+  });
   document.addEventListener('renewing', () => { if (payoutBox()) payoutBox().innerHTML = plainPayout; });
   document.addEventListener('renewed', () => {
     plainPayout = payoutBox()?.innerHTML;
@@ -137,4 +140,5 @@
     document.querySelectorAll('.ticket form').forEach(showTotal);
   });
   readOwn();
+  document.querySelectorAll('.ticket form').forEach(showTotal);
 }

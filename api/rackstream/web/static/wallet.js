@@ -18,6 +18,7 @@ const wallet = (() => {
   /** Actions that anybody can send for the owner, who gets the money. Only the owner can send the others. */
   const FOR_OTHERS = { claim: 'Claim', refund: 'Refund' };
   const FOR_INVESTORS = ['subscribe', 'order', 'post-offer', 'purchase', 'lend', 'bid', 'share-loan/buy'];
+  const PERSONAL_PAGES = /^\/(receipt\/\w+$|cluster\/\d+\/(market|share-loans))/;
 
   /** Messages for a wallet's error codes. */
   const REASONS = {
@@ -96,6 +97,8 @@ const wallet = (() => {
 
   const show = (place, state, text, more = []) => {
     place.dataset.state = state;
+    // This line can be far from the button that reports in it.
+    if (text && place.matches('.status')) requestAnimationFrame(() => place.scrollIntoView({ block: 'nearest' }));
     place.querySelector('[role="status"]').textContent = withDays(text);
     if (text && place.matches('[popover]:not(:popover-open)')) place.showPopover();
     const earlier = place.querySelector('.more');
@@ -106,6 +109,7 @@ const wallet = (() => {
       const box = element('div', { className: 'more' });
       box.append(...more);
       place.append(box);
+      if (state === 'next') box.scrollIntoView({ block: 'nearest' });
     }
   };
 
@@ -198,7 +202,7 @@ const wallet = (() => {
     if (!form || !isInvestment(order)) return;
     for (const [name, value] of Object.entries(order.fields)) {
       const field = form.elements.namedItem(name);
-      if (field && field.type !== 'hidden') field.value = value;
+      if (field && !['hidden', 'checkbox'].includes(field.type)) field.value = value;
     }
     form.requestSubmit();
   };
@@ -209,11 +213,17 @@ const wallet = (() => {
   const address = () => stored('account')?.address;
   const followed = new WeakSet();
 
+  const forAccount = (path) => {
+    const url = new URL(path, location.origin);
+    url.searchParams.set('for', address());
+    return url.href.slice(url.origin.length);
+  };
+
   /** Links to the pages of "my" address. */
   const personalise = (link) => {
     const path = link.dataset.path ?? link.getAttribute('href');
     const own = { '/portfolio': `/portfolio/${address()}`, '/keys': `/portfolio/${address()}/keys` }[path]
-      ?? (/^\/receipt\/\w+$/.test(path) ? `${path}?for=${address()}` : null);
+      ?? (PERSONAL_PAGES.test(path) ? forAccount(path) : null);
     if (!own) return;
     link.dataset.path = path;
     link.href = address() ? own : path;
@@ -571,7 +581,7 @@ const wallet = (() => {
     /** The links to show after an investment. Shares have no vote until they are delegated. */
     const nextLinks = () => [
       ...FOR_INVESTORS.includes(job.kind) ? [['See my portfolio', `/portfolio/${owner}`]] : [],
-      ...job.form?.hasAttribute('data-has-vote') ? [['Give my shares a vote', () => start(place, { kind: 'delegate', clusters: job.clusters })]] : [],
+      ...job.form?.hasAttribute('data-has-vote') && !job.fields.price ? [['Give my shares a vote', () => start(place, { kind: 'delegate', clusters: job.clusters })]] : [],
     ];
 
     /** Shows the outcome of a step that was sent before a reload. Later steps are not sent unasked. */
