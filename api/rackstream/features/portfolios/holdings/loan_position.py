@@ -12,7 +12,13 @@ from rackstream.features.portfolios.account import AccountReading
 from rackstream.features.portfolios.holdings.lending import Lending
 from rackstream.features.portfolios.holdings.worth import Basis, ValuedTransfer
 from rackstream.features.portfolios.ledger import EntryKind
-from rackstream.features.portfolios.positions import ClusterValue, Position, PositionKind
+from rackstream.features.portfolios.positions import (
+    ClusterValue,
+    KeyNote,
+    LossNote,
+    Position,
+    PositionKind,
+)
 from rackstream.formatting import cents
 
 
@@ -49,10 +55,12 @@ def value_loans(
             basis=Basis.BOOK if worth < owed else Basis.DUE,
             written_down_usd6=owed - worth,
             is_in_default=True,
-        ).with_note(f"{cluster.default_note} That covers {cents(worth)} of {cents(owed)} owed.")
+        ).with_note(
+            KeyNote(f"{cluster.default_note} That covers {cents(worth)} of {cents(owed)} owed.")
+        )
     principal = sum(part.lending.unpaid_principal_usd6 for part in parts if part.lending)
     if cluster.is_retired and (lost := min(principal, owed - worth)):
-        note = f"{cents(lost)} of the principal stayed unpaid."
+        note = LossNote(f"{cents(lost)} of the principal stayed unpaid.")
         position = replace(position, lost_usd6=lost).with_note(note)
     if not all(part.lending for part in parts):
         position = position.with_note("Interest and transfers are unknown: the node omits events.")
