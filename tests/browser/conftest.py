@@ -250,7 +250,8 @@ async def connect(page: Page, wallet: BrowserWallet, account: AccountAPI) -> Non
     """Connect an account on a page with a personal part, and wait until that part is shown."""
     wallet.accounts = [account.address]
     await page.evaluate("wallet.begin(document.querySelector('.account'), { kind: 'connect' })")
-    await page.wait_for_url(f"**/*for={account.address}*")
+    await page.wait_for_url(f"**/*for={account.address.lower()}*")
+    await page.keyboard.press("Escape")
     await page.evaluate("renewFigures()")
 
 
