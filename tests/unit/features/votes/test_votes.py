@@ -126,6 +126,7 @@ def test_vote__officers_order_shares_away__holders_cancel_that_and_replace_the_a
     terminal.ok("legal-order confirm 1", trustee)
     (form,) = get(f"/portfolio/{trustee}/propose?clusters=1&change=cancel-transfers")
     assert "Cancel the open forced transfers up to order 1" in form.text
+    assert "<bdi>Propose a change to the cluster</bdi></h2>" in form.json()["review"]
 
     _pass_and_execute_proposal(
         terminal, run_keeper, holder, f"--cancel-transfers 1 --replace-transfer-agent {new_agent}"
