@@ -18,13 +18,13 @@ from rackstream.features.offerings.delivery_risks import refund_warnings
 from rackstream.features.offerings.reader.offerings import OfferingCache
 from rackstream.features.share_loans.reader.cache import ShareLoanCache
 from rackstream.features.trades.book_value import read_book_value
+from rackstream.features.trades.order_book import OrderBook
 from rackstream.features.trades.plans.planner import DEFAULT_HOURS, MAX_HOURS
 from rackstream.features.trades.reader import TradeCache
 from rackstream.kit.web.routes import FIRST_ROWS, ROWS, Routes
 from rackstream.kit.web.site import Site, parse_id, since_block, site_of, visitor_of
 from rackstream.types import ClusterId
 from rackstream.web.cards import read_cards
-from rackstream.web.order_book import OrderBook
 from rackstream.web.overviews import CLUSTERS_A_PAGE, Overviews
 
 TRADES: Final = 20

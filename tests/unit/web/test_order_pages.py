@@ -10,10 +10,10 @@ from rackstream.features.share_loans.contract import RepaymentSource
 from rackstream.features.share_loans.loan_page import falls_below_at, history_lines, shares_kept
 from rackstream.features.trades.collateral import CollateralSale
 from rackstream.features.trades.contract import ShareOffer
+from rackstream.features.trades.order_book import OrderBook
 from rackstream.features.trades.reader import CoveredOffer
 from rackstream.types import DAY_SECONDS
 from rackstream.web.app import ROUTES
-from rackstream.web.order_book import OrderBook
 
 USD = SHARE = 10**6
 ADA = "0x" + "a" * 40
