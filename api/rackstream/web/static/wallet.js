@@ -313,9 +313,10 @@ const wallet = (() => {
     const status = isInvestment(job) && await ask(`/portfolio/${account}/account`).catch(() => null);
     if (!status) return error;
     if (!status.isAdmitted) return toChecklist(new NextStep('To invest, your wallet must first be admitted.'), job);
-    if (status.dollars === '$0.00') return toChecklist(new NextStep('To invest, your wallet first needs dollars.'), job);
     // A refusal for lack of money names the balance.
-    if (error.message.includes(status.dollars)) error.choices.push(['Add dollars', checklistOf(job)]);
+    if (!error.message.includes(status.dollars)) return error;
+    if (status.dollars === '$0.00') return toChecklist(new NextStep('To invest, your wallet first needs dollars.'), job);
+    error.choices.push(['Add dollars', checklistOf(job)]);
     return error;
   };
 
