@@ -40,8 +40,8 @@ async def check_gpus(
     findings += [bad("gpus", redacted(message)) for message in readings.missing]
     if seconds > deadline:
         text = f"a reading took {seconds:.1f} s, but the agent waits only {deadline:.3g} s"
-        remedy = "slower GPUs count as down: speed up the source, or register a longer interval"
-        findings.append(bad("speed", text, remedy))
+        remedy = "Slower GPUs count as down: speed up the source, or register a longer interval"
+        findings.append(noted("speed", f"{text}. {remedy}"))
     try:
         findings += _faults(gpus, settings.health_folder)
     except ConfigurationError as error:

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from rich.text import Text
 
 from rackstream.chain.plan import Plan
-from rackstream.domain.terms import OrderTerm, TermKind, of_kind
+from rackstream.domain.terms import OrderTerm, Risk, TermKind, grave_risk, of_kind, ordinary_risk
 from rackstream.formatting import cents, counted, one_line
 from rackstream.kit.cli.look import Look
 from rackstream.kit.cli.parts import Fact, Part
@@ -22,8 +22,9 @@ def brief_review(plan: Plan, signer: str, look: Look) -> Iterator[Part]:
         yield from _aligned([(term.label, term.text) for term in offered])
         yield ""
     summary = review.summary
-    title = f"{summary.title}: {cents(summary.usd6)}, as" if summary else "As"
-    yield Text(look.worded(one_line(f"{title} {signer}")), "bold")
+    title = f"{review.title}: {cents(summary.usd6)}" if summary else review.title
+    heading = f"{title}, as {signer}" if title else f"As {signer}"
+    yield Text(look.worded(one_line(heading)), "bold")
     if summary:
         yield from _aligned([(f"  {name}", value) for name, value in summary.facts])
     details = [_line(term, review) for term in review.details if not _is_shown_apart(term)]
@@ -47,8 +48,10 @@ def _aligned(facts: Sequence[tuple[str, str]]) -> Iterator[Fact]:
 def _line(term: str, review: Review) -> str:
     if isinstance(term, OrderTerm) and term.label:
         return Fact.of(term, names_cluster=review.names_clusters)
-    line = one_line(term)
-    return Fact("Warning", line, colour="red") if term in review.risks else line
+    if isinstance(term, Risk):
+        labelled = grave_risk if term.is_grave else ordinary_risk
+        return Fact.of(labelled(term.text, heading=term.heading))
+    return one_line(term)
 
 
 def _protected(plan: Plan, review: Review) -> str:
