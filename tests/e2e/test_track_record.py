@@ -81,7 +81,7 @@ def check_yields(aged, visitor):
         assert f"income per day {dollars(cluster.income_per_day_usd6)}" in page
         assert "Unpaid" not in page
     table = visitor.command("cluster view INV")
-    assert f"annual yield {listed['INV'].recent_yield_bps / 100:.2f} %" in table
+    assert f"annual yield {listed['INV'].recent_yield_bps / 100:.2f}%" in table
     assert table.count("Income not checked") == 1
     visitor.page("/cluster/3", "30 billion tokens reported in 30 days to")
 

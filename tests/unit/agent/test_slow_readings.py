@@ -17,6 +17,7 @@ from rackstream.agent.sources.live import LiveSource
 from rackstream.agent.sources.nvml import NvmlMeter
 from rackstream.domain.telemetry.figures import measure_gpu
 from rackstream.errors import SourceUnavailable
+from rackstream.service.preflight.findings import Verdict
 from rackstream.settings import AgentSettings
 
 SETTINGS = AgentSettings.model_construct(source="dcgm")
@@ -142,4 +143,6 @@ def test_check_gpus__slow_readings__are_compared_with_the_agents_deadline(
     _, findings = run(check_gpus(meter, SETTINGS.model_copy(update={"data_dir": tmp_path})))
 
     assert first_line in findings[0].text
-    assert [finding.text for finding in findings if finding.subject == "speed"] == too_slow
+    notes = [finding for finding in findings if finding.subject == "speed"]
+    assert [note.text.partition(". Slower")[0] for note in notes] == too_slow
+    assert all(note.verdict is not Verdict.BAD for note in notes)

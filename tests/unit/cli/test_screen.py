@@ -69,6 +69,19 @@ def test_fact__longer_than_a_line__goes_on_under_its_text():
     ]
 
 
+@pytest.mark.parametrize("width", [60, 80, 100, 200])
+def test_table__any_width_with_details__breaks_no_figure_and_loses_no_text(width):
+    cells = [STRANGER, "$1,000,000.00", "$250,000.123456", "99.86%", "4.900 kWh"]
+    table = table_of("Holdings", "share", "wallet")
+    numbers(table, "paid", "worth\ntoday", "uptime", "energy")
+    table.add_row("Rackstream Cluster 1", *cells)
+
+    shown = lines(table, width=width, details=True)
+
+    assert all(any(cell in line for line in shown) for cell in cells)
+    assert max(map(len, shown)) <= width
+
+
 def test_table__too_wide__shortens_addresses_then_leaves_out_optional_columns():
     assert lines(holders(), symbols={1: "MINE"}) == [
         "Holders of MINE",
@@ -97,7 +110,7 @@ def test_table__in_a_pipe__has_whole_addresses_and_all_columns():
     ]
 
 
-def test_details__are_printed_on_request_and_in_a_pipe():
+def test_details__on_request_or_in_a_pipe__are_printed():
     parts = (Details("rest"), "answer")
 
     assert lines(*parts) == ["answer"]

@@ -76,7 +76,7 @@ def test_pledges__encumbered_assigned_and_released__are_shown(
     share = recorded_scenario.system.share_at(recorded_scenario.system.registry.cluster(1).share)
     share.assignIncome(taker, SHARE, payee, sender=holder)
     table = printed_by("pledges", holder.address)
-    assert re.search(rf"1 +{taker.address}  released +{payee.address} +2\.5 +1\n", table)
+    assert re.search(rf"1 +{taker.address}  released +{payee.address} +2\.5 +1$", table)
 
     # Unclear amounts are refused.
     assert "amount is 'many', expected" in printed_by(
