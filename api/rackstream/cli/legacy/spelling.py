@@ -50,6 +50,7 @@ class NetworkCommand(PlainCommand, ConnectedProviderCommand):
             except AnvilMissing as error:
                 # Ape needs no Anvil if its settings name a node that is running.
                 say(error.message)
+            _choose_free_port()
         return super().invoke(ctx)
 
     @staticmethod
@@ -58,6 +59,18 @@ class NetworkCommand(PlainCommand, ConnectedProviderCommand):
         from rackstream.library import ape_bridge
 
         return ape_bridge.find_signer(alias)
+
+
+def _choose_free_port() -> None:
+    """For the host "auto", ape draws a port among those of outgoing connections, and gives up if
+    that is taken."""
+    from ape import config
+
+    from rackstream.kit.processes import free_ports
+
+    foundry: Any = config.get_config("foundry")
+    if foundry.host == "auto":
+        foundry.host = f"http://127.0.0.1:{free_ports(1)[0]}"
 
 
 def old(name: str, *, signer: str | None = None) -> Callable[[Action], click.Command]:
