@@ -178,7 +178,7 @@ async def sell_cluster(story):
     for days, name, link, button, outcome in (
         (3, HOLDER, "See the proposal, and vote", "For", "votes count: for"),
         (7, HOLDER, "Execute the result", "Execute the result", "is executed"),
-        (1, BUYER, "See the sale", "Pay and open the auction", "confirmed"),
+        (1, BUYER, "See the sale", "Pay and open the auction", "is executed"),
     ):
         await story.pass_days(days, uptime=1)
         await story.open(name, "/cluster/1")

@@ -16,6 +16,10 @@ import tempfile
 import threading
 import warnings
 from collections.abc import Mapping, Sequence
+from contextlib import chdir
+from functools import cache
+from multiprocessing import forkserver
+from multiprocessing.context import ForkServerContext
 from pathlib import Path
 from typing import Any
 
@@ -58,13 +62,21 @@ def run_forked(module, *arguments, env, cwd=None, typed=""):
         return subprocess.CompletedProcess(module, status, output.read_text(), errors.read_text())
 
 
+@cache
+def _fork_server() -> ForkServerContext:
+    """The server finds `tests` only in its working directory, and some tests leave that."""
+    context = multiprocessing.get_context("forkserver")
+    context.set_forkserver_preload(["tests.support.servers.preloaded"])
+    with chdir(Path(__file__).parents[3]):
+        forkserver.ensure_running()
+    return context
+
+
 class _Child:
     """The part of `subprocess.Popen` that programs and tests use."""
 
     def __init__(self, *request: Any) -> None:
-        context = multiprocessing.get_context("forkserver")
-        context.set_forkserver_preload(["tests.support.servers.preloaded"])
-        self._process = context.Process(target=_run, args=request, daemon=True)
+        self._process = _fork_server().Process(target=_run, args=request, daemon=True)
         self._process.start()
         self.pid = self._process.pid
         self.terminate, self.kill = self._process.terminate, self._process.kill
