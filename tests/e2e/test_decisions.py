@@ -187,7 +187,7 @@ async def sell_cluster(story):
 
     await story.pass_days(30, uptime=1)
     await story.open(HOLDER, "/cluster/1")
-    await story.follow("See the bids")
+    await story.follow("Close the auction")
     await page.locator("[data-sign=close-auction]").click()
     await expect(page.locator(".claim[data-state=done]")).to_be_visible()
     await story.open(HOLDER)

@@ -15,7 +15,7 @@ from rackstream.types import UINT32_MAX
 
 _PARALLEL_CALLS: Final = 256
 
-_PLAIN_SYMBOL: Final = re.compile("[A-Z][A-Z0-9-]{0,11}")
+PLAIN_SYMBOL: Final = re.compile("[A-Z][A-Z0-9-]{0,11}")
 
 
 class ClusterNames:
@@ -71,7 +71,7 @@ async def read_unique_symbols(registry: ClusterRegistry, max_clusters: int) -> d
         cluster_id: name
         for cluster_id, own_names in names.items()
         for name in own_names
-        if _PLAIN_SYMBOL.fullmatch(name) and ids[name.casefold()] == [cluster_id]
+        if PLAIN_SYMBOL.fullmatch(name) and ids[name.casefold()] == [cluster_id]
     }
 
 

@@ -87,7 +87,7 @@ def list_parts(clusters: Sequence[ShownCluster]) -> Iterator[Part]:
             cluster.annual_return,
         )
         for warning in cluster.warnings:
-            names_by_warning[warning].append(tables.cluster_name(reading))
+            names_by_warning[warning].append(tables.name_in_sentence(reading))
     yield table
     for warning, names in names_by_warning.items():
         yield Fact("Warning", f"{', '.join(names)}: {warning}.", colour="red")
