@@ -13,6 +13,9 @@ from tests.support.servers.forked import run_forked
 INTENDED_CHANGES = {f"gone: {up}: --price is 5.875 by default" for up in ("up", "rackstream up")}
 """That rent made the local system's cluster return 100 % a year. Saved runs keep their price."""
 
+NEVER_PRINTED = {"gone: rackstream income import --json: has title"}
+"""The keys are read from the source, where a statement's `Summary` was mistaken for an order's."""
+
 HIDDEN_KEYWORDS = re.compile(
     r"gone: \w+: takes (options|own|figures|daily) as argument \d|new: prepay: needs days"
 )
@@ -38,7 +41,7 @@ def test_interface__of_an_earlier_release__is_kept(interface):
         release: [
             line
             for line in broken(released(release, interface), today)
-            if line not in INTENDED_CHANGES and not HIDDEN_KEYWORDS.fullmatch(line)
+            if line not in INTENDED_CHANGES | NEVER_PRINTED and not HIDDEN_KEYWORDS.fullmatch(line)
         ]
         for release in NAMES
     }
