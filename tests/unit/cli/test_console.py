@@ -189,7 +189,8 @@ def test_portfolio__holder__sees_shares_and_income(printed_by, market, holder):
     assert at_least <= earned < at_most
     assert f"Claimable: ${earned:.6f}  `claim(owner='{HOLDERS_ALIAS}')`" in text
     rate, rest = map(Decimal, re.search(r"Streaming: \$(\S+) a second; \$(\S+)", text).groups())
-    assert Decimal(675) / (28 * 3_600) < rate <= Decimal(675) / DAY
+    # The rate is shown in whole millionths.
+    assert round(Decimal(675) / (28 * 3_600), 6) <= rate <= Decimal(675) / DAY
     assert 0 <= 675 - earned - rest <= Decimal("0.01")
 
 
