@@ -137,7 +137,8 @@ async def test_claim__only_royalties__pays_them(open_page, marketplace, keeper, 
     await page.click(".hero [data-sign=claim]")
     await page.get_by_role("button", name="Claim for").click()
 
-    await expect(page.locator("main")).to_contain_text("$0.50 was paid out: royalties")
+    await expect(page.locator("main")).to_contain_text("This address holds nothing yet.")
+    await expect(page.get_by_text("$0.50 was paid out: royalties")).to_be_visible()
     assert payments.royaltyOwedUsd6(payee) == 0
 
 

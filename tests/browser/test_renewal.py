@@ -76,5 +76,6 @@ async def test_renew_figures__an_answer_arrives_after_a_later_one__newer_figures
 
 def _page_showing(number: int) -> str:
     return f"""<html data-now="1790000000"><button class="theme"></button><i class="old"></i>
+        <i class="last-outcome"></i>
         <main><p>{number}</p><b data-rates="1790000000:0" data-units="0"><i></i><i></i></b></main>
         <footer></footer></html>"""

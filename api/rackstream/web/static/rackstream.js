@@ -57,6 +57,9 @@ const renewAll = (parent, before, after, end) => {
   for (const node of before.slice(after.length)) node.remove();
 };
 
+const shownOutcomes = () => [...document.querySelectorAll('main [data-state="done"] [role="status"]')]
+  .map((line) => line.textContent).filter(Boolean);
+
 /** Load the figures again; those after `block`, if a transaction of the reader was mined in it. */
 let renewFigures = async (block) => {};
 
@@ -112,6 +115,7 @@ document.addEventListener('DOMContentLoaded', () => {
       if (number < shown) return;
       shown = number;
       document.dispatchEvent(new Event('renewing'));
+      const outcomes = shownOutcomes();
       for (const part of document.querySelectorAll('.incomplete, main, footer')) {
         renew(part, page.querySelector(part.matches('.incomplete') ? '.incomplete' : part.localName));
       }
@@ -120,6 +124,9 @@ document.addEventListener('DOMContentLoaded', () => {
         const fresh = page.getElementById(part.id);
         if (fresh) renew(part, fresh);
       }
+      // An order can remove the part of the page that reports it, as a claim of the last dollar does.
+      const lost = outcomes.find((text) => !shownOutcomes().includes(text));
+      if (lost || block) document.querySelector('.last-outcome').textContent = lost ?? '';
       root.dataset.now = page.documentElement.dataset.now;
       start();
       document.dispatchEvent(new Event('renewed'));
