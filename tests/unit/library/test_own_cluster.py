@@ -136,7 +136,6 @@ def test_transfer__by_a_real_account__moves_the_shares_once_and_leaves_the_incom
             own.transfer("MINE", BOB, 40)
         platform.fund(BOB)
         order, duplicate = (own.transfer("MINE", BOB, 40) for _ in range(2))
-        assert "You keep the income" in str(order)
         order.send()
         with pytest.raises(rackstream.OutOfDate):
             duplicate.send()

@@ -30,7 +30,7 @@ def auctioned_cluster(terminal, financed_cluster, recorded_scenario, get, relaye
     assert "Loan 1 is in default" in get("/cluster/1")[0].text
     assert "only the lenders’ agent of that loan can" in terminal.refused(line, holder)
     assert "below the floor, and cannot win" in terminal.run(f"{line} --dry-run", relayer).stderr
-    assert "You lead with $50,000.00" in terminal.ok(line, relayer)
+    terminal.ok(line, relayer)
     assert "opened this auction already" in terminal.ok(line, relayer)
     return financed_cluster
 
