@@ -32,6 +32,7 @@ from tests.support.deployments.shared_rollout import SharedRollout
 from tests.support.features.marketplace import Marketplace, open_marketplace
 from tests.support.search import configure_search
 from tests.support.servers.database import database, migrated, postgres, url
+from tests.support.servers.forked_local import fork_local_systems
 from tests.support.servers.http_defaults import configure_httpx
 from tests.support.website.compiled_templates import FOLDER_VARIABLE, share_compiled_templates
 
@@ -53,6 +54,7 @@ def pytest_configure() -> None:
     configure_search()
     configure_httpx()
     share_compiled_templates()
+    fork_local_systems()
 
 
 def pytest_unconfigure() -> None:

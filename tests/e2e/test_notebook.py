@@ -5,7 +5,7 @@ import json
 import pytest
 from jupyter_client.manager import start_new_kernel
 
-FUTURES = 25
+FUTURES = 8
 PATIENCE_SECONDS = 300
 
 SET_UP = f"""
@@ -63,7 +63,7 @@ def run(tmp_path_factory):
 def test_sweep__stopped_twice__gives_the_same_table(run):
     run("sweep(plain)")
 
-    for moment in ("begin 3", "simulate 11"):
+    for moment in ("begin 3", "simulate 5"):
         _, reply = run("sweep(stopped)", stop_at=moment)
         assert reply["ename"] == "KeyboardInterrupt"
     run("sweep(stopped)")

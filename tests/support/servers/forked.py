@@ -15,7 +15,7 @@ import sys
 import tempfile
 import threading
 import warnings
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import chdir
 from functools import cache
 from multiprocessing import forkserver
@@ -40,8 +40,8 @@ class ForkedProgram(Program):
         self.log.parent.mkdir(parents=True, exist_ok=True)
         self.log.touch()
         _python, _option, *arguments = self.command
-        self._process = _Child(
-            arguments, dict(self.environment), self.directory, self.log, self.log
+        self._process = ForkedProcess(
+            _run, arguments, dict(self.environment), self.directory, self.log, self.log
         )
 
 
@@ -54,7 +54,7 @@ def run_forked(module, *arguments, env, cwd=None, typed=""):
         )
     with tempfile.TemporaryDirectory() as folder:
         output, errors = Path(folder, "output"), Path(folder, "errors")
-        child = _Child([module, *arguments], dict(env), cwd, output, errors, typed)
+        child = ForkedProcess(_run, [module, *arguments], dict(env), cwd, output, errors, typed)
         try:
             status = child.wait()
         finally:
@@ -72,17 +72,21 @@ def _fork_server() -> ForkServerContext:
     return context
 
 
-class _Child:
-    """The part of `subprocess.Popen` that programs and tests use."""
+class ForkedProcess:
+    """Calls a function. Has the part of `subprocess.Popen` that programs and tests use."""
 
-    def __init__(self, *request: Any) -> None:
-        self._process = _fork_server().Process(target=_run, args=request, daemon=True)
+    def __init__(self, function: Callable[..., None], *arguments: Any) -> None:
+        self._process = _fork_server().Process(target=function, args=arguments, daemon=True)
         self._process.start()
         self.pid = self._process.pid
         self.terminate, self.kill = self._process.terminate, self._process.kill
 
-    def poll(self) -> int | None:
+    @property
+    def returncode(self) -> int | None:
         return self._process.exitcode
+
+    def poll(self) -> int | None:
+        return self.returncode
 
     def wait(self, timeout: float | None = None) -> int:
         self._process.join(timeout)
@@ -99,20 +103,27 @@ def _run(
     errors: Path,
     typed: str = "",
 ) -> None:
-    os.setsid()
+    settle_in(environment, directory)
     threading.Thread(target=_end_with_tests, daemon=True).start()
     for path, stream in ((output, sys.stdout), (errors, sys.stderr)):
         with path.open("ab") as file:
             os.dup2(file.fileno(), stream.fileno())
     sys.stdin = io.StringIO(typed)
+    sys.argv = list(arguments)
+    warnings.filterwarnings("ignore", ".*found in sys.modules", RuntimeWarning)
+    runpy.run_module(arguments[0], run_name="__main__", alter_sys=True)
+
+
+def settle_in(environment: Mapping[str, str], directory: Path | None) -> None:
+    """Give a forked process its own session, variables and working directory."""
+    os.setsid()
+    # A daemon may not start workers.
+    multiprocessing.current_process().daemon = False
     os.chdir(directory or Path.cwd())
     if environment.get("SSL_CERT_FILE") != os.environ.get("SSL_CERT_FILE"):
         tls_context.cache_clear()
     os.environ.clear()
     os.environ.update(environment)
-    sys.argv = list(arguments)
-    warnings.filterwarnings("ignore", ".*found in sys.modules", RuntimeWarning)
-    runpy.run_module(arguments[0], run_name="__main__", alter_sys=True)
 
 
 def _end_with_tests() -> None:

@@ -17,9 +17,10 @@ for module in (
         for name in ("web", "keeper", "admissions", "client", "access", "audit")
     ),
     *("rackstream.kit.cli.run", "rackstream.hosting.backup", "rackstream.hosting.apply"),
+    "rackstream.dev.local_platform.system",
     *("ape.cli", "ape.contracts", "ape.managers.project"),
     *("ape_foundry.provider", "ape_node.provider", "web3"),
-    "tests.support.servers.forked",
+    "tests.support.servers.forked_local",
 ):
     import_module(module)
 share_compiled_templates()

@@ -7,6 +7,7 @@ service and deletes its temporary folder.
 from __future__ import annotations
 
 import atexit
+import gc
 import os
 import subprocess
 import sys
@@ -43,16 +44,7 @@ class Host:
         _wait_for_stopping()
         self._socket, theirs = Pipe()
         with theirs:
-            program = f"from {__name__} import main; main({theirs.fileno()}, {os.getpid()})"
-            process = subprocess.Popen(
-                # With -P, files in the user's folder cannot shadow modules.
-                [sys.executable, "-P", "-c", program],
-                env=service_environment(),
-                stdin=subprocess.DEVNULL,
-                stdout=subprocess.DEVNULL,
-                pass_fds=[theirs.fileno()],
-                start_new_session=True,
-            )
+            process = _start_process(theirs)
         self.process = process
         self._lock = threading.Lock()
         self._request_stop = weakref.finalize(self, _request_stop, process, self._socket)
@@ -92,6 +84,19 @@ class Host:
         return answer
 
 
+def _start_process(socket: Connection) -> subprocess.Popen[bytes]:
+    program = f"from {__name__} import main; main({socket.fileno()}, {os.getpid()})"
+    return subprocess.Popen(
+        # With -P, files in the user's folder cannot shadow modules.
+        [sys.executable, "-P", "-c", program],
+        env=service_environment(),
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.DEVNULL,
+        pass_fds=[socket.fileno()],
+        start_new_session=True,
+    )
+
+
 def _request_stop(process: subprocess.Popen[bytes], socket: Connection) -> None:
     """Signal the host. This is a finalizer, so it must not wait."""
     process.terminate()
@@ -114,6 +119,8 @@ def _close_all() -> None:
 
 
 def main(descriptor: int, parent: int) -> None:
+    # With the default threshold, garbage collection takes a fifth of the imports' time.
+    gc.set_threshold(20_000)
     socket = Connection(descriptor)
     with suppress(KeyboardInterrupt, EOFError, ConnectionError), stopped_by_signals():
         ending = ExitStack()
