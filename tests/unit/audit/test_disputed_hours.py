@@ -1,4 +1,4 @@
-"""What the audit makes of a false report, at each stage of its dispute."""
+"""The audit's verdict on a false report, at each stage of its dispute."""
 
 from dataclasses import replace
 

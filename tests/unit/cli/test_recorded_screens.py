@@ -1,4 +1,4 @@
-"""What investors and lenders see at a terminal of 80 columns, and the figures that they sign.
+"""Snapshots of investors' and lenders' screens at 80 columns, with the figures that they sign.
 
 After an intended change, run this file with `--snapshot-update`, and check each changed figure.
 """

@@ -1,4 +1,4 @@
-"""What the market's page, a loan's page and the reviews derive without a chain."""
+"""The parts of the market page, the loan page and the reviews that need no chain."""
 
 from __future__ import annotations
 

@@ -26,7 +26,7 @@ from rackstream.kit.cli.tables import numbers, table_of, text_cell
 
 @dataclass(frozen=True, kw_only=True)
 class ShownCluster:
-    """What an investor sees of a cluster at the Unix time `now`."""
+    """An investor's summary of a cluster at the Unix time `now`."""
 
     priced: PricedCluster
     notices: Sequence[Notice]

@@ -138,7 +138,7 @@ class AnnualReturnAnswer(Model):
 
 
 class ListedOpenOffer(Row):
-    """What is left of an address's offer to trade shares, or to lend against them."""
+    """The unfilled part of an address's offer to trade shares, or to lend against them."""
 
     offer_id: Hash
     kind: OfferKind

@@ -19,7 +19,7 @@ class OfferKind(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OpenOffer:
-    """What is left of an offer. It locks nothing, so it is no part of a portfolio's totals.
+    """The unfilled part of an offer. It locks nothing, so a portfolio's totals exclude it.
 
     Attributes:
         price_usd6: The price of a whole share, or the most that is lent against one.
