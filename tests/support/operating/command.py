@@ -1,7 +1,7 @@
 """`rackstream` with the machine's clock, in a forked process, which has not read sitecustomize.
 
 `serve` forks its services too. tests/integration/commands/test_live.py starts them as users do.
-`audit` gets threads, because a forked command cannot start its pool of processes.
+`audit` gets threads, because each process of its pool would import the code again.
 With RACKSTREAM_LIE, its reporter is the dishonest one of tests/support/measuring/liar.py.
 """
 
