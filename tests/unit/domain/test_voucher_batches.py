@@ -120,6 +120,17 @@ def test_breakdown_of__vouchers_that_the_contract_ignores__are_skipped(ignored):
     ]
 
 
+def test_breakdown_of__old_voucher_of_a_channel_that_paid_before__is_skipped():
+    """The channel had paid 100, so the first voucher pays 7 and the last one 3."""
+    vouchers = [
+        PackedVoucher(PAYER.address, KEY.address, cumulative_usd6=cumulative, allocation=work)
+        for cumulative, work in [(107, 0), (105, 0), (110, 1)]
+    ]
+    entries = [entry(PAYER.address, KEY.address, amount) for amount in (7, 3)]
+
+    assert [part.work for part in breakdown_of(vouchers, WORKS, entries, {})] == WORKS
+
+
 def test_breakdown_of__work_outside_the_list__refused():
     voucher_of_nothing = PackedVoucher(
         PAYER.address, KEY.address, cumulative_usd6=10, allocation=99

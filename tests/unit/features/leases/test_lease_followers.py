@@ -139,6 +139,16 @@ def test_due__hours_become_final__settles_when_they_are_enough(run_keeper, incom
     assert income_cluster.state.received == 3 * 4_400_000 - 2_200_000
 
 
+def test_poll__two_hours_are_unsettled__exports_their_age(run_async, client, record, keeper, lease):
+    travel_to_epoch(lease.from_epoch + 2)
+    context = task_context(client, record.deployment, keeper.address)
+
+    run_async(LeaseTasks(context, http=AsyncMock(), reporter_urls=(), every_hours=3).poll())
+
+    gauge = "rackstream_keeper_lease_unsettled_hours"
+    assert context.metrics.get_sample_value(gauge, {"cluster": "1"}) == 2
+
+
 def test_due__overdue_hours__count_as_delivered_only_after_asking(
     run_keeper, record, contract, income_cluster, lease
 ):

@@ -79,6 +79,7 @@ def test_notices__dispute_is_open__ask_the_arbiter_until_it_rules(dispute_setup,
 
     duty = notices(terminal, dispute_setup.arbiter)["ruling-due"]
 
+    assert duty["text"].endswith("the posted metrics count.")
     (listed,) = terminal.json("dispute list")
     assert (
         duty["deadline"]
