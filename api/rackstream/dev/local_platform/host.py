@@ -119,7 +119,7 @@ def _close_all() -> None:
 
 
 def main(descriptor: int, parent: int) -> None:
-    # With the default threshold, garbage collection takes a fifth of the imports' time.
+    # With the default threshold, garbage collection slows the imports down.
     gc.set_threshold(20_000)
     socket = Connection(descriptor)
     with suppress(KeyboardInterrupt, EOFError, ConnectionError), stopped_by_signals():
