@@ -28,3 +28,14 @@ def test_own_branch__blocks_like_an_earlier_files__keep_their_states(holder):
         nonces = [chain.provider.get_nonce(holder.address, hex(first + age)) for age in range(20)]
 
     assert nonces == [holder.nonce] * 20
+
+
+def test_own_branch__earlier_file_changed_the_clock__has_one_block_per_second_again(holder):
+    """A snapshot does not restore Anvil's settings."""
+    with own_branch("first"):
+        chain.provider.make_request("anvil_setBlockTimestampInterval", [60])
+    with own_branch("second"):
+        before = chain.blocks.head.timestamp
+        chain.mine()
+
+        assert chain.blocks.head.timestamp == before + 1

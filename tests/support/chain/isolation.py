@@ -26,9 +26,13 @@ def start_clock() -> None:
     This makes tests deterministic on a busy machine: rounding of income depends on the seconds it
     streamed.
     """
-    chain.provider.make_request("anvil_setBlockTimestampInterval", [1])
+    _tick_by_blocks()
     chain.pending_timestamp = FIRST_SECOND
     chain.mine()
+
+
+def _tick_by_blocks() -> None:
+    chain.provider.make_request("anvil_setBlockTimestampInterval", [1])
 
 
 @contextmanager
@@ -59,8 +63,11 @@ def own_branch(name: str) -> Iterator[None]:
 
     Anvil keeps past states by block hash, even after a restore. If a block is mined again, its new
     state is deleted when the old one expires, which can be a moment later.
+
+    A restore keeps the settings of Anvil's clock, so each branch sets them again.
     """
     with restored_chain():
+        _tick_by_blocks()
         chain.provider.make_request("anvil_setCoinbase", ["0x" + keccak(text=name)[:20].hex()])
         chain.mine()
         yield

@@ -56,15 +56,6 @@ def _masked(text):
 
 
 @pytest.fixture(scope="module")
-def _fixed_clock(record):
-    """Each block is one second after the one before, so that every amount repeats."""
-    chain.mine(timestamp=START)
-    chain.provider.make_request("anvil_setBlockTimestampInterval", [1])
-    yield
-    chain.provider.make_request("anvil_removeBlockTimestampInterval", [])
-
-
-@pytest.fixture(scope="module")
 def recorder(terminal):
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("COLUMNS", "80")
@@ -75,7 +66,6 @@ def recorder(terminal):
 
 @pytest.fixture(scope="module")
 def screens(
-    _fixed_clock,
     recorder,
     recorded_scenario,
     admin,
@@ -92,6 +82,7 @@ def screens(
 ):
     """The hardware costs $300,000. Its 1,500 shares cost $100 each, and `relayer` lends $100,000 at
     12 %. The cluster earns $30,000, and later defaults."""
+    chain.mine(timestamp=START)
     scenario = recorded_scenario
     run = recorder.run
     cluster = offer_and_borrow(scenario, issuer, newcomer, transfer_agent, relayer, has_spare=True)

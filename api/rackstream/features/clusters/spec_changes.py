@@ -271,8 +271,10 @@ def _replace(
     return GpuSet(gpus.cluster_id, records.values())
 
 
-async def earliest_epoch(platform: Platform, cluster_id: int, spec: Spec) -> int:
-    """Return the first epoch from which the registry accepts `spec`.
+async def earliest_epoch(
+    platform: Platform, cluster_id: int, spec: Spec, block: At = NEXT_BLOCK
+) -> int:
+    """Return the first epoch from which the registry accepts `spec`, if it is scheduled in `block`.
 
     This simulates a change from epoch 0, which reverts with the earliest allowed epoch. Raises
     ContractReverted if the simulation fails for another reason.
@@ -281,7 +283,7 @@ async def earliest_epoch(platform: Platform, cluster_id: int, spec: Spec) -> int
     issuer = await registry.read("issuerOf", cluster_id)
     data = registry.encode("scheduleSpec", cluster_id, 0, spec)
     try:
-        await platform.client.call(registry.address, data, sender=issuer, block=NEXT_BLOCK)
+        await platform.client.call(registry.address, data, sender=issuer, block=block)
     except ContractReverted as refusal:
         if refusal.name != "ClusterRegistry_SpecTooEarly":
             raise

@@ -151,9 +151,15 @@ def test_course__change_with_a_start__waits_for_the_others_until_it_is_too_late(
 
     assert course()["stage"] == "approved"
     assert "lenders" in course()["actors"]
-    assert course()["deadline"] == request["executeBy"] + 3_600
-    chain.mine(timestamp=course()["deadline"])
-    assert course()["stage"] == "lapsed"
+    deadline = course()["deadline"]
+    assert deadline == request["executeBy"] + 3_600
+    # The next block's time must not matter, although the registry rounds it up to a full hour.
+    chain.mine(timestamp=deadline - 1)
+    chain.pending_timestamp = deadline + 1
+    before = course()["stage"]
+    chain.mine(timestamp=deadline)
+    chain.pending_timestamp = deadline
+    assert (before, course()["stage"]) == ("approved", "lapsed")
 
 
 def test_propose__dismissal_of_the_last_operator__warns_proposer_voters_and_readers(

@@ -41,8 +41,9 @@ async def read_limit(platform: Platform, data: bytes, block: int) -> int:
             return 0 if has_ended or new_date < deliver_by else deliver_by
         if change := schedule.decode_arguments(data):
             cluster_id, from_epoch, spec = change
-            earliest = await earliest_epoch(platform, cluster_id, by_field(spec))
-            notice_hours = earliest - epoch_at((await platform.client.block(block)).time)
+            earliest = await earliest_epoch(platform, cluster_id, by_field(spec), block)
+            # The registry rounds up, so an hour's first second still counts as the hour before.
+            notice_hours = earliest - epoch_at((await platform.client.block(block)).time - 1)
             return epoch_end(Epoch(from_epoch - notice_hours))
     return LAST_DATE
 
