@@ -92,6 +92,14 @@ def test_table__too_wide__shortens_addresses_then_leaves_out_optional_columns():
     ]
 
 
+def test_table__remark_about_a_row__names_its_account_as_the_row_does():
+    table = holders()
+    table.caption = f"{WELL_KNOWN_ACCOUNTS[1]}: frozen."
+
+    assert lines(table)[-1] == "TEST::1: frozen."
+    assert piped(table)[-1] == table.caption
+
+
 def test_table__too_wide_with_details__lists_each_row_whole():
     assert lines(holders(), width=60, details=True)[-4:] == [
         f"owner    {STRANGER}",

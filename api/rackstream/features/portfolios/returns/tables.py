@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from typing import Final
 
 from rackstream.features.portfolios.returns.investment import InvestorRole
 from rackstream.features.portfolios.returns.schemas import ReturnsAnswer
-from rackstream.formatting import cents, dollars, nearest_cent, short, utc, yearly
-from rackstream.kit.cli.accounts import alias_of
+from rackstream.formatting import cents, dollars, nearest_cent, utc, yearly
 from rackstream.kit.cli.parts import Part
-from rackstream.kit.cli.tables import numbers, table_of
+from rackstream.kit.cli.tables import numbers, table_of, text_cell
 
 _IN_DEFAULT: Final = "A loan is in default. The return depends on what the hardware sells for."
 
@@ -22,9 +22,8 @@ def returns_tables(found: ReturnsAnswer) -> list[Part]:
     numbers(table, "invested", "received", "value", "annual return")
     table.add_column("valued at")
     table.optional = ("valued at",)
-    names_by_note: dict[str, list[str]] = {}
+    owners_by_note = defaultdict[str, list[str]](list)
     for row in found.rows:
-        name = alias_of(row.owner) or short(row.owner)
         amounts = (row.invested_usd6, row.received_usd6, row.value_usd6)
         table.add_row(
             row.owner,
@@ -34,17 +33,18 @@ def returns_tables(found: ReturnsAnswer) -> list[Part]:
             row.value_basis,
         )
         if row.is_in_default:
-            names_by_note.setdefault(_IN_DEFAULT, []).append(name)
+            owners_by_note[_IN_DEFAULT].append(row.owner)
         if row.lost_usd6 and row.role is InvestorRole.LENDER:
             unpaid = f"{cents(row.lost_usd6)} of the principal stayed unpaid."
-            names_by_note.setdefault(unpaid, []).append(name)
+            owners_by_note[unpaid].append(row.owner)
         if row.note:
-            names_by_note.setdefault(row.note, []).append(name)
+            owners_by_note[row.note].append(row.owner)
+    notes = (
+        note if len(owners) == len(found.rows) > 1 else f"{', '.join(owners)}: {note}"
+        for note, owners in owners_by_note.items()
+    )
+    table.caption = "\n".join(map(text_cell, notes))
     return [
         table,
         "The annual return is the IRR. Income counts when it was earned, whether claimed or not.",
-        *(
-            note if len(names) == len(found.rows) > 1 else f"{', '.join(names)}: {note}"
-            for note, names in names_by_note.items()
-        ),
     ]
