@@ -22,8 +22,8 @@ SCREENS = (
     *("subscribe", "unsubscribe", "lend", "claim as lender"),
     *("offer to sell", "offer to buy", "offers", "buy", "sell", "take", "cancel", "spread"),
     *("offer a loan", "loan offers", "borrow", "repay", "call a loan"),
-    *("clusters", "cluster", "uptime", "portfolio", "portfolio of a lender", "claim", "transfer"),
-    *("propose", "vote", "enforce", "bid"),
+    *("clusters", "cluster", "uptime", "portfolio", "portfolio of a lender"),
+    *("claim", "claim for somebody else", "transfer", "propose", "vote", "enforce", "bid"),
 )
 
 
@@ -124,6 +124,7 @@ def screens(
     run("uptime", "cluster uptime 1", None)
     chain.mine(timestamp=int(chain.pending_timestamp) + 3_600)
     run("portfolio", "portfolio view", holder)
+    run("claim for somebody else", f"income claim --owner {holder} --dry-run", keeper)
     run("claim", "income claim", holder)
     run("transfer", f"share transfer 1 --to {other_holder} --shares 5", holder)
 

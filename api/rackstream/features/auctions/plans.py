@@ -77,6 +77,7 @@ async def enforce(
             _ENFORCED,
         ],
         invests_in=[cluster_id],
+        title=f"Force the sale, with a bid of {price(bid_usd6)}",
     )
 
 
@@ -127,6 +128,7 @@ async def bid(platform: Platform, bidder: Address, cluster_id: int, bid_usd6: in
         terms=terms,
         done_before=leads,
         invests_in=[cluster_id],
+        title=f"Bid {price(bid_usd6)} for the cluster",
     )
 
 

@@ -151,7 +151,8 @@ async def unsubscribe(platform: Platform, sender: Address, cluster_id: int) -> P
     shares = (await offering.subscription_of(cluster_id, sender)).shares
     paid = shares * (await offering.terms_of(cluster_id)).price_usd6
     text = f"Cancel your subscription of {counted(shares, 'share')} and get back {price(paid)}."
-    return Plan.of(offering.step("withdraw", cluster_id, text=text))
+    title = f"Withdraw your subscription of {price(paid)}"
+    return Plan.of(offering.step("withdraw", cluster_id, text=text), title=title)
 
 
 async def refund(

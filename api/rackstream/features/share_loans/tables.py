@@ -88,7 +88,7 @@ def value_table(value: ShareValue, per_day_usd6: int | None) -> Table:
     last = f"{price(trade.price_usd6)} at {utc(trade.time)}" if trade else "none yet"
     table.add_row("last trade of $1,000 or more", last)
     table.add_row("income per day", "–" if per_day_usd6 is None else price(per_day_usd6))
-    table.add_row("book value", price(value.book_usd6))
+    table.add_row("book value", estimate(value.book_usd6))
     table.add_row("cover", cover_cell(value.cover_usd6))
     return table
 

@@ -79,6 +79,7 @@ async def plan_transfer(
         ],
         done_before=done_before,
         recheck=recheck,
+        title=f"Transfer {share_count(units)}",
     )
 
 

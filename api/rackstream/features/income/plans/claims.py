@@ -49,6 +49,7 @@ class Claims:
     postponed: int
     """The number of clusters that have income to claim, but did not fit into this claim."""
     usd6: int
+    payees: set[Address]
 
 
 async def find_claims(
@@ -89,16 +90,20 @@ async def find_claims(
             elif answer.name != _NOTHING:
                 refusals[cluster_id] = answer
     steps = []
+    all_payees: set[Address] = set()
     for first in range(0, len(due), MAX_CLAIMS):
         chosen = sorted(due)[first : first + MAX_CLAIMS]
         payees = await asyncio.gather(*(shares[number].payee_of(owner) for number in chosen))
+        all_payees.update(payees)
         verb = "pays" if len(chosen) == 1 else "pay"
         text = _paid(verb, {number: due[number] for number in chosen}, set(payees))
         if len(chosen) == 1:
             steps.append(shares[chosen[0]].step("claimFor", owner, text=text))
         else:
             steps.append(platform.get(HolderDesk).step("claimMany", owner, chosen, text=text))
-    return Claims(steps, refusals, postponed=len(waiting), usd6=sum(due.values()))
+    return Claims(
+        steps, refusals, postponed=len(waiting), usd6=sum(due.values()), payees=all_payees
+    )
 
 
 async def plan_assigned_claims(

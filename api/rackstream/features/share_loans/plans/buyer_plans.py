@@ -20,7 +20,8 @@ from rackstream.types import UINT64_MAX, Address
 
 
 async def plan_lowering(context: ShareLoanContext, loan: ShareLoanId) -> Plan:
-    return await context.plan("The auction’s price falls by up to a fifth.", "lower", *loan)
+    text = "The auction’s price falls by up to a fifth."
+    return await context.plan(text, "lower", *loan, title="Lower the auction’s price")
 
 
 @unrepeated
