@@ -2,6 +2,7 @@
 
 import os
 import re
+import signal
 import time
 
 import pexpect
@@ -35,7 +36,10 @@ class RealTerminal:
         return self
 
     def __exit__(self, *_):
-        self.program.close(force=True)
+        # `close` alone gives the program only a tenth of a second to die, and then raises an error.
+        self.program.kill(signal.SIGKILL)
+        self.program.wait()
+        self.program.close()
 
     @property
     def lines(self):
