@@ -220,4 +220,4 @@ async def test_borrow__new_loan_wallet__is_admitted_on_request(open_page, market
 
     await page.get_by_role("button", name="Admit my loan wallet").click()
 
-    await expect(page.locator("#borrow .note")).to_contain_text("$7,500.00 were paid out")
+    await expect(page.locator("#borrow .note")).to_contain_text("You received $7,500.00")
