@@ -17,9 +17,9 @@ from tests.support.measuring.reporting import ChainState
 def gateway_setup(
     chain_state: ChainState, postgres: EmbeddedPostgres, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[GatewaySetup]:
-    gateway_setup = GatewaySetup.open(
-        chain_state, tmp_path_factory.mktemp("shop"), postgres.migrated_url("shop")
-    )
+    # A package's fixture can be set up twice, and a new chain needs a new database.
+    folder = tmp_path_factory.mktemp("shop")
+    gateway_setup = GatewaySetup.open(chain_state, folder, postgres.migrated_url(folder.name))
     yield gateway_setup
     gateway_setup.close()
 
@@ -39,10 +39,11 @@ def impatient_gateway(
     tmp_path_factory: pytest.TempPathFactory,
 ) -> Iterator[GatewaySetup]:
     """A shop with only the odd server, whose gateway has short time limits."""
+    folder = tmp_path_factory.mktemp("bad")
     gateway_setup = GatewaySetup.open(
         chain_state,
-        tmp_path_factory.mktemp("bad"),
-        postgres.migrated_url("bad"),
+        folder,
+        postgres.migrated_url(folder.name),
         upstreams=[odd_upstream.url],
         has_model=False,
         idle_s=1,
@@ -58,8 +59,7 @@ def lenient_gateway(
 ) -> Iterator[GatewaySetup]:
     """A second gateway for the odd server, whose time limits no test reaches."""
     limits = {"idle_s": 60, "first_byte_s": 120, "patience_s": 30}
-    gateway_setup = impatient_gateway.beside(
-        Account(121, "patient"), postgres.migrated_url("bad_patient"), **limits
-    )
+    url = postgres.migrated_url(f"{impatient_gateway.folder.name}_patient")
+    gateway_setup = impatient_gateway.beside(Account(121, "patient"), url, **limits)
     yield gateway_setup
     gateway_setup.gateway.stop()

@@ -123,7 +123,7 @@ def sale(urls, chain_state, postgres, tmp_path_factory):
     """A gateway that gets its servers while it runs, as `discover` describes them."""
     folder = tmp_path_factory.mktemp("sale")
     gateway_setup = GatewaySetup.open(
-        chain_state, folder, postgres.migrated_url("real"), upstreams=urls[:1], has_model=False
+        chain_state, folder, postgres.migrated_url(folder.name), upstreams=urls[:1], has_model=False
     )
     try:
         sale = Sale(gateway_setup, gateway_setup.customer(0, 5 * USD), {})
