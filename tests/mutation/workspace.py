@@ -147,6 +147,9 @@ class Workspace:
         if not path.is_file() or path.read_bytes() != content:
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_bytes(content)
+            # Python would miss a change of equal length within the same second.
+            for bytecode in path.parent.glob(f"__pycache__/{path.stem}.*.pyc"):
+                bytecode.unlink()
 
     def _start(self, stage: Stage) -> subprocess.Popen[str]:
         with self._lock:

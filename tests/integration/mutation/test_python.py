@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import py_compile
+import subprocess
+import sys
 from dataclasses import replace
 
 import pytest
@@ -98,6 +101,17 @@ def test_judge__lines_reached_by_a_shared_fixture__are_judged_by_all_its_users(t
     assert list(unreached_guards(PLANS, suites.reach(PLANS.path))) == [
         f'{PLANS.path}:12: raise ValueError("too much")'
     ]
+
+
+def test_workspace__change_of_equal_length_within_a_second__is_not_hidden_by_bytecode(tmp_path):
+    workspace = Workspace(tmp_path, tmp_path / "tree")
+    workspace.fill({"fee.py": b"FEE = 2"})
+    py_compile.compile(workspace.folder / "fee.py")
+
+    workspace.fill({"fee.py": b"FEE = 3"})
+
+    command = [sys.executable, "-c", "import fee; print(fee.FEE)"]
+    assert subprocess.check_output(command, cwd=workspace.folder, text=True) == "3\n"
 
 
 @pytest.mark.parametrize(("failure", "outcome"), [("", "survived"), ("FAILED a::b\n", "killed")])
