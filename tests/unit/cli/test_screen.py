@@ -6,7 +6,7 @@ import pytest
 from rich.console import Console
 
 from rackstream.domain.terms import grave_risk
-from rackstream.formatting import one_line
+from rackstream.formatting import mid_sentence, one_line
 from rackstream.keys import WELL_KNOWN_ACCOUNTS
 from rackstream.kit.cli.notebook import as_html
 from rackstream.kit.cli.parts import Details, Fact
@@ -151,3 +151,8 @@ def test_one_line__joiner_that_a_script_needs__is_kept(name):
 
 def test_one_line__joiner_that_could_only_hide__is_shown():
     assert one_line("RACK\u200d1") == "RACK�1"
+
+
+def test_mid_sentence__labels__keep_their_abbreviations():
+    assert mid_sentence("Unpaid GPU time") == "unpaid GPU time"
+    assert mid_sentence("GPUs are down") == "GPUs are down"

@@ -6,7 +6,7 @@ from rackstream.features.history.messages import columns_of, describe_outages, d
 from rackstream.features.history.reader import History
 from rackstream.features.outlooks.messages import describe_trend
 from rackstream.features.outlooks.tables import delivery_parts
-from rackstream.formatting import cents, utc
+from rackstream.formatting import cents, mid_sentence, utc
 from rackstream.kit.cli.parts import Part
 from rackstream.kit.cli.tables import numbers, table_of
 
@@ -25,7 +25,7 @@ def history_parts(history: History) -> list[Part]:
     parts: list[Part] = []
     for title, names in titles.items():
         table = table_of(title, "month (UTC)")
-        numbers(table, *(name[0].lower() + name[1:] for name in names))
+        numbers(table, *map(mid_sentence, names))
         for row in zip(months, *(columns[name] for name in names), strict=True):
             table.add_row(*row)
         parts.append(table)

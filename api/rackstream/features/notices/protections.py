@@ -23,7 +23,7 @@ from rackstream.features.loans.reader.loans import LoansReading
 from rackstream.features.notices.notice import Kind, Notice
 from rackstream.features.offerings.owner_risks import NO_PROSPECTUS
 from rackstream.features.offerings.reader.offerings import OfferingReading
-from rackstream.formatting import dollars, utc
+from rackstream.formatting import dollars, mid_sentence, utc
 
 Topic = Literal["gpus", "rights", "income", "rank", "exit", "seller", "prospectus"]
 
@@ -138,7 +138,7 @@ def assess_income(status: IncomeStatus, check: IncomeCheck) -> Protection:
     title = status_title(status)
     if status.state in (State.PAID, State.PREPAID):
         # On its own, "Paid up to" could describe a loan, or the holders' income.
-        title = f"Rent {title[0].lower()}{title[1:]}"
+        title = f"Rent {mid_sentence(title)}"
         if standing is Standing.CAUTION and not status.gaps:
             # The title names the risk, and paid rent is none.
             sentences.insert(0, f"{title}.")

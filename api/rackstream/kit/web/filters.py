@@ -148,6 +148,7 @@ FILTERS = {
     "thousandths": thousandths,
     "pue": pue,
     "sentence": sentence,
+    "mid_sentence": formatting.mid_sentence,
     "short": short,
     "hex": bytes.hex,
     "day": day,
