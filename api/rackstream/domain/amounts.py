@@ -18,6 +18,9 @@ from typing import Final
 from rackstream.errors import Malformed
 from rackstream.formatting import UNIT
 
+MAX_DECIMALS: Final = "at most six decimals"
+"""The `limit` of the error for a number that is finer than a millionth."""
+
 _MAX_EXPONENT: Final = 77
 _FLOAT_DIGITS: Final = 15
 
@@ -119,11 +122,11 @@ def parse_millionths(value: object, field: str) -> int:
         )
     exponent = number.as_tuple().exponent
     if isinstance(exponent, int) and exponent < -_MAX_EXPONENT:
-        raise Malformed(field, value, "at most six decimals")
+        raise Malformed(field, value, MAX_DECIMALS)
     # Decimal products are rounded to 28 digits, fractions are exact.
     millionths = Fraction(number) * UNIT
     if millionths.denominator != 1:
-        raise Malformed(field, value, "at most six decimals")
+        raise Malformed(field, value, MAX_DECIMALS)
     return millionths.numerator
 
 

@@ -7,7 +7,7 @@ from collections.abc import Callable, Sequence
 from decimal import Decimal
 from typing import Final
 
-from rackstream.domain.amounts import both_readings, parse_millionths
+from rackstream.domain.amounts import MAX_DECIMALS, both_readings, parse_millionths
 from rackstream.errors import Malformed, TableRefused
 from rackstream.tables.layout import NO_LAYOUT, Layout
 
@@ -192,7 +192,7 @@ def parse_amounts(
             return parse_millionths(text, field)
         except Malformed as error:
             expected = str(error.limit)
-            if mark == "," and "six decimals" not in expected:
+            if mark == "," and error.limit != MAX_DECIMALS:
                 expected = "a number such as 1234,50"
             elif "," in typed and layout.decimal_mark is None:
                 expected += f"; {remedy}"

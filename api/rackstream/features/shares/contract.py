@@ -21,6 +21,9 @@ NEVER: Final = 2**40 - 1
 UNTIL_DELIVERY: Final = (2**16 - 1) * DAY_SECONDS
 """The end of the lock-up that lasts until a Vehicle records the delivery. See Vehicle.LOCKED."""
 
+NOT_ADMITTED: Final = "not admitted"
+"""Replaces the contract's own phrase in the reason for a refused transfer."""
+
 DELIVERY_LOCK: Final = (
     "the GPUs’ delivery is recorded. Once all GPUs have passed their test, or the delivery date is"
     " over, anybody can do that with `rackstream offering pay-supplier`"

@@ -11,6 +11,7 @@ from rackstream.chain.explain import HOW_TO_APPLY, Reverts
 from rackstream.chain.plan import Summary
 from rackstream.domain.terms import Risk, grave_risk, restatement
 from rackstream.errors import Conflict
+from rackstream.features.shares.contract import NOT_ADMITTED
 from rackstream.features.trades.contract import ShareOffer
 from rackstream.features.trades.orders import Order, Take, average_of, cost_of, units_of
 from rackstream.features.trades.reader import PostedShareOffer, Quotes, short_id
@@ -255,7 +256,7 @@ def _offer_is_gone(offer_id: str, reason: str) -> str:
 def describe_rule(why_not: str, sender: str = "seller", receiver: str = "buyer") -> str:
     """Reword the contract's reason for refusing a transfer in terms of seller and buyer."""
     text = why_not.replace("sender", sender).replace("receiver", receiver)
-    if "not admitted" in why_not and receiver == "buyer":
+    if NOT_ADMITTED in why_not and receiver == "buyer":
         text += f" {HOW_TO_APPLY}"
     return re.sub(r"(\d+)\.(\d{6})", lambda found: shares(int(found[1] + found[2])), text)
 
