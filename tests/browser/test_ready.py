@@ -14,7 +14,7 @@ from tests.browser.first_screen import check_first_screen
 from tests.browser.test_pages import check_looks
 from tests.browser.test_share_loans import submit
 from tests.support.contracts.scenario import SHARE, USD
-from tests.support.features.marketplace import open_marketplace
+from tests.support.features.marketplace import FUNDS, open_marketplace
 from tests.support.website.admissions import providing
 from tests.support.website.browser_wallet import BrowserWallet
 
@@ -181,6 +181,19 @@ async def test_ready__no_coins__goes_on_if_the_wallet_pays_another_way(
     await follow(page.get_by_role("link", name="Review my order"))
 
     await expect(page.locator(NOTE)).to_contain_text("bought 100")
+
+
+async def test_buy__too_few_dollars__leads_to_the_checklist(open_page, marketplace):
+    """With $100, the refusal offers more. With nothing, the checklist opens by itself."""
+    coin, buyer = marketplace.stablecoin, marketplace.newcomer
+    coin.transfer(marketplace.customer, FUNDS - 100 * USD, sender=buyer)
+    page = await order_100_shares(open_page)
+    await expect(page.locator("#buy").get_by_role("link", name="Add dollars")).to_be_visible()
+
+    coin.transfer(marketplace.customer, 100 * USD, sender=buyer)
+    await page.press("#buy-amount", "Enter")
+
+    await expect(page.locator("#dollars code")).to_have_text(buyer.address)
 
 
 async def test_ready__account_switched__shows_the_new_one(open_page, marketplace, wallet):

@@ -198,6 +198,7 @@ async def test_wallet_request__no_dollars_or_mistyped_address__says_why(server, 
         unfunded.json()["detail"]
         == "10 shares would cost $1,000.00, but this address has only $0.00."
     )
+    assert unfunded.json()["lacksDollars"]
     as_printed = await _wallet_request(server, holder, "subscribe?clusters=1&shares=1,000 shares")
     assert as_printed.json()["detail"].startswith("1,000 shares would cost $100,000.00")
     mistyped = "0x5aAeb6035F3E94C9b9A09f33669435E7Ef1BeAed"

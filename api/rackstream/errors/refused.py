@@ -111,9 +111,23 @@ class ReportNotFound(NotFound):
 
 
 class Conflict(RackstreamError):
-    """The request contradicts data that was accepted before."""
+    """The request contradicts data that was accepted before.
+
+    `lacks_dollars` is true if the cause is too little stablecoin in the sender's own wallet.
+    """
 
     code = "conflict"
+
+    def __init__(
+        self,
+        message: str,
+        *,
+        value: object = None,
+        limit: object = None,
+        lacks_dollars: bool = False,
+    ) -> None:
+        super().__init__(message, value=value, limit=limit)
+        self.lacks_dollars = lacks_dollars
 
 
 class ProposalRefused(Conflict):

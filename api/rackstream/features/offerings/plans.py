@@ -94,6 +94,7 @@ async def subscribe(
             f" {price(held)}.",
             value=cost,
             limit=held,
+            lacks_dollars=True,
         )
     found = await read_offering(platform, cluster_id)
     sheet = await OfferingReader(platform).term_sheet(found, await platform.client.scanned_head())

@@ -51,7 +51,7 @@ async def deposit(
     except InsufficientFunds as lack:
         # Report an earlier deposit, so that a user who retries does not think it failed.
         text = ". ".join(filter(None, (lack.message, done_before)))
-        raise InsufficientFunds(text, value=usd6, limit=lack.limit) from None
+        raise InsufficientFunds(text, value=usd6, limit=lack.limit, lacks_dollars=True) from None
     return Plan.of(
         approval,
         payments.step("depositFor", payer, usd6, text=f"Deposit {price(usd6)} to {whose}."),

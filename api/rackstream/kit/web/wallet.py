@@ -26,6 +26,7 @@ from rackstream.domain.signing.codec import parse_address, to_hex
 from rackstream.domain.terms import OrderTerm, grave_risk
 from rackstream.errors import (
     ChainError,
+    Conflict,
     ContractReverted,
     GatewayUnavailable,
     InvalidInput,
@@ -55,7 +56,10 @@ _MAX_CLUSTER_ID: Final = 2**32 - 1
 
 
 class WalletRoute(APIRoute):
-    """A route that turns errors into problem documents, with a `detail` for the page to show."""
+    """A route that turns errors into problem documents, with a `detail` for the page to show.
+
+    The member `lacksDollars` tells the page that more dollars in the wallet would help.
+    """
 
     def get_route_handler(self) -> Callable[[Request], Coroutine[Any, Any, Response]]:
         handle = super().get_route_handler()
@@ -67,7 +71,10 @@ class WalletRoute(APIRoute):
                 text = explain(revert).sentence
                 return problem(request, HTTPStatus.CONFLICT, TransactionRefused.code, text)
             except RackstreamError as error:
-                return problem(request, status_of(error), error.code, _words(error))
+                status, text = status_of(error), _words(error)
+                if isinstance(error, Conflict) and error.lacks_dollars:
+                    return problem(request, status, error.code, text, lacksDollars=True)
+                return problem(request, status, error.code, text)
 
         return answer
 

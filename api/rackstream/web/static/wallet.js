@@ -83,8 +83,9 @@ const wallet = (() => {
     } catch {
       throw Object.assign(new Halt('This page’s server did not answer. Try again in a moment.'), { isUnanswered: true });
     }
-    if (!answer.ok) throw Object.assign(new Halt(path.startsWith('/admission/') ? asSentence(content.detail) : content.detail), { problem: content.code });
-    return content;
+    if (answer.ok) return content;
+    const refusal = new Halt(path.startsWith('/admission/') ? asSentence(content.detail) : content.detail);
+    throw Object.assign(refusal, { problem: content.code, lacksDollars: content.lacksDollars });
   };
 
   /* Places: parts of the page with buttons and a status line. */
@@ -313,8 +314,7 @@ const wallet = (() => {
     const status = isInvestment(job) && await ask(`/portfolio/${account}/account`).catch(() => null);
     if (!status) return error;
     if (!status.isAdmitted) return toChecklist(new NextStep('To invest, your wallet must first be admitted.'), job);
-    // A refusal for lack of money names the balance.
-    if (!error.message.includes(status.dollars)) return error;
+    if (!error.lacksDollars) return error;
     if (status.dollars === '$0.00') return toChecklist(new NextStep('To invest, your wallet first needs dollars.'), job);
     error.choices.push(['Add dollars', checklistOf(job)]);
     return error;

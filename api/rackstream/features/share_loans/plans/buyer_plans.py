@@ -12,7 +12,12 @@ from rackstream.features.share_loans.plans.context import ShareLoanContext, unre
 from rackstream.features.share_loans.reader.positions import LoanPosition
 from rackstream.features.trades.book_value import with_book_value
 from rackstream.features.trades.messages import describe_rule, share_count
-from rackstream.features.trades.plans.checks import holding_bounds, nearest_passing, require_ranges
+from rackstream.features.trades.plans.checks import (
+    Shortage,
+    holding_bounds,
+    nearest_passing,
+    require_ranges,
+)
 from rackstream.features.trades.plans.other_offers import Deal, with_other_offers
 from rackstream.features.trades.reader import ShareOfferReader
 from rackstream.formatting import UNIT, price, shares, utc
@@ -44,7 +49,7 @@ async def plan_purchase(context: ShareLoanContext, loan: ShareLoanId, units: int
         if rule := await context.why_not(loan.cluster_id, wallet, context.account, quantity):
             return describe_rule(rule, "borrower")
         if (cost := _cost_up(quantity, max_price)) > held:
-            return f"The shares cost {price(cost)}, but you have only {price(held)}."
+            return Shortage(f"The shares cost {price(cost)}, but you have only {price(held)}.")
         return None
 
     # The shares for sale grow with the interest. Without a margin, a tiny debt would remain.
@@ -59,7 +64,8 @@ async def plan_purchase(context: ShareLoanContext, loan: ShareLoanId, units: int
         nearest = await nearest_passing(units, bounds, obstacle)
         others = " or ".join(map(share_count, nearest)) or "No other number of shares"
         text = f"{reason} {others} would be accepted. {done_before or ''}".strip()
-        raise ShareLoanRefused(text, value=units, limit=nearest)
+        lacks_dollars = isinstance(reason, Shortage)
+        raise ShareLoanRefused(text, value=units, limit=nearest, lacks_dollars=lacks_dollars)
     total = _cost_up(max_units, max_price)
     text = (
         f"You buy {share_count(units)} of cluster {loan.cluster_id} at {price(position.price_usd6)}"

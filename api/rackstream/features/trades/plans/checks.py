@@ -29,6 +29,10 @@ from rackstream.types import Address
 _OFFER_ID: Final = re.compile(rf"(?:0x)?([0-9a-f]{{{ID_DIGITS},64}})")
 
 
+class Shortage(str):
+    """An obstacle that more dollars in the buyer's wallet would remove."""
+
+
 class TradeCheck:
     """Checks whether a taker can trade with one offer, and finds quantities that would pass.
 
@@ -64,7 +68,10 @@ class TradeCheck:
             others = (
                 f" {' or '.join(map(share_count, nearest))} would be accepted." if nearest else ""
             )
-            raise TradeRefused(reason + others, value=units, limit=nearest)
+            lacks_dollars = isinstance(reason, Shortage) and self._taker == self._buyer
+            raise TradeRefused(
+                reason + others, value=units, limit=nearest, lacks_dollars=lacks_dollars
+            )
 
     async def _obstacle_to_all(self, now: int) -> str | None:
         terms = self._offer.terms
@@ -95,7 +102,7 @@ class TradeCheck:
         if rule and not (self._is_later and is_takers and "least holding" in rule):
             return words.describe_rule(rule)
         if cost > (held := await self._coin.balance_of(self._buyer)):
-            return f"The trade costs {price(cost)}, but the buyer has only {price(held)}."
+            return Shortage(f"The trade costs {price(cost)}, but the buyer has only {price(held)}.")
         if units > self._covered:
             return (
                 "The account that made this offer has a token allowance for only"
