@@ -50,8 +50,9 @@ async def deposit(
         approval = await platform.approval(sender, payments, usd6)
     except InsufficientFunds as lack:
         # Report an earlier deposit, so that a user who retries does not think it failed.
-        text = ". ".join(filter(None, (lack.message, done_before)))
-        raise InsufficientFunds(text, value=usd6, limit=lack.limit, lacks_dollars=True) from None
+        if done_before:
+            lack.reword(f"{lack.message}. {done_before}")
+        raise
     return Plan.of(
         approval,
         payments.step("depositFor", payer, usd6, text=f"Deposit {price(usd6)} to {whose}."),

@@ -53,7 +53,11 @@ def test_deposit__for_another_wallet__warns_and_credits_that_wallet(
 def test_deposit__more_than_the_wallet_has_left__is_refused(collecting_gateway, terminal, customer):
     """The customer starts with $10."""
     terminal.ok("payment deposit 5 --yes", customer)
-    assert "has $5.00, and this needs $6.00" in terminal.refused("payment deposit 6", customer)
+
+    refusal = terminal.refused("payment deposit 6", customer)
+
+    assert "has $5.00, and this needs $6.00" in refusal
+    assert f"dev mint --to {customer} --dollars 1" in refusal
 
 
 def test_deposit__same_within_a_day__needs_again(collecting_gateway, terminal, customer, holder):
