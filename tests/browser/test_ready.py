@@ -185,12 +185,12 @@ async def test_ready__no_coins__goes_on_if_the_wallet_pays_another_way(
 
 async def test_buy__too_few_dollars__leads_to_the_checklist(open_page, marketplace):
     """With $100, the refusal offers more. With nothing, the checklist opens by itself."""
-    coin, buyer = marketplace.stablecoin, marketplace.newcomer
-    coin.transfer(marketplace.customer, FUNDS - 100 * USD, sender=buyer)
+    buyer = marketplace.newcomer
+    marketplace.stablecoin.transfer(marketplace.customer, FUNDS - 100 * USD, sender=buyer)
     page = await order_100_shares(open_page)
     await expect(page.locator("#buy").get_by_role("link", name="Add dollars")).to_be_visible()
 
-    coin.transfer(marketplace.customer, 100 * USD, sender=buyer)
+    marketplace.stablecoin.transfer(marketplace.customer, 100 * USD, sender=buyer)
     await page.press("#buy-amount", "Enter")
 
     await expect(page.locator("#dollars code")).to_have_text(buyer.address)
