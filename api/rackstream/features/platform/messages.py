@@ -15,7 +15,9 @@ _STABLECOIN: Final = {
     "transfer amount exceeds allowance": "The paying account has not approved this amount.",
     "account is blacklisted": "The stablecoin’s issuer has blocked the payer or the recipient.",
     "Pausable: paused": "The stablecoin’s issuer has paused all payments.",
-    "caller is not a minter": "Only the account that deployed the test dollar can mint it.",
+    "mint amount exceeds minterAllowance": (
+        "This account may not mint these test dollars. Ask the platform’s deployer for them."
+    ),
 }
 """Our message for each of USDC's revert reasons, keyed by a part of the reason."""
 

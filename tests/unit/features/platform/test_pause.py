@@ -55,3 +55,9 @@ def test_mint__either_spelling__gives_test_dollars(record, terminal, holder):
     assert output.endswith(f"$20,000.00 minted to {holder.address}\n")
     assert legacy.exit_code == 0
     assert record.system().stablecoin.balanceOf(holder) == 20_000_500_000
+
+
+def test_mint__by_an_investor__says_whom_to_ask(terminal, holder):
+    refusal = terminal.refused(f"dev mint --to {holder.address} --dollars 5", holder)
+
+    assert "Ask the platform’s deployer" in refusal
