@@ -227,9 +227,10 @@ async def open_page(
             await page.clock.install(time=0)
         await page.goto(path)
         if has_own_clock:
-            # The page renews its figures then. A test begins after that.
-            async with page.expect_response("**/portfolio/*"):
-                await page.clock.pause_at(60)
+            # Moving the clock starts a renewal, which could end in the middle of the test. The page
+            # ignores it once a later one has ended.
+            await page.clock.pause_at(60)
+            await page.evaluate("renewFigures()")
         return page
 
     yield open_path
