@@ -236,6 +236,9 @@ async def open_page(
     yield open_path
     for context in contexts:
         await context.close()
+    # Playwright would raise the error of a request to the closed server in the next test.
+    while running:
+        await asyncio.wait(running)
     assert not visits.elsewhere
     if not visits.is_server_down:
         assert not visits.complaints
