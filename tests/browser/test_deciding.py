@@ -79,6 +79,10 @@ async def test_pages__good_day_and_auction__fit_one_screen_and_warn(
         await page.locator(".field input").first.fill(typed)
         await expect(page.locator(".ticket output")).to_contain_text(words)
 
+    async def renew_first(route):
+        await page.evaluate("renewFigures()")
+        await route.fallback()
+
     # The offering is open.
     await page.goto("/offerings")
     await expect(page.locator(".offering .big")).to_be_visible()
@@ -161,7 +165,9 @@ async def test_pages__good_day_and_auction__fit_one_screen_and_warn(
     )
     await check_looks(page, "auction-portfolio")
 
-    # The holder pays the arrears, which ends the auction.
+    # The holder pays the arrears, which ends the auction. The page renews before it learns the
+    # outcome, and so loses the line that would report it.
+    await page.route("**/transaction/*", renew_first)
     await expect(page.locator(".notice .button")).to_have_count(0)
     await page.click("text=See the loans")
     coin = recorded_scenario.system.stablecoin
@@ -175,7 +181,7 @@ async def test_pages__good_day_and_auction__fit_one_screen_and_warn(
     await expect(risks).to_contain_text("You do not get the")
     await page.get_by_label("I accept").check()
     await page.click(".review .button")
-    await expect(page.locator("#remedy .note")).to_contain_text("Nothing is sold.")
+    await expect(page.locator(".last-outcome")).to_contain_text("Nothing is sold.")
     await expect(page.locator(".head")).not_to_contain_text("Being auctioned")
     assert f"${(before - coin.balanceOf(holder)) / USD:,.2f} would end the default" in notice
     assert not wallet.sent(), "one batch pays the arrears and ends the auction"

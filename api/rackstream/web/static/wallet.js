@@ -577,6 +577,8 @@ const wallet = (() => {
       if (outcome.hasSucceeded) job.form?.dispatchEvent(new Event('ordered', { bubbles: true }));
       showAccount();
       await Promise.all([outcome.hasSucceeded && job.onDone?.(owner), renewFigures(outcome.block)]);
+      // A renewal may have removed the place before the outcome was known.
+      if (!place.isConnected) document.querySelector('.last-outcome').textContent = place.querySelector('[role="status"]').textContent;
     };
 
     /** The links to show after an investment. Shares have no vote until they are delegated. */
