@@ -133,6 +133,7 @@ async def test_claim__only_royalties__pays_them(open_page, marketplace, keeper, 
     )
     till.collect(till.voucher(customer, key, 10 * USD))
 
+    second_tab = await open_page(f"/portfolio/{payee.address}")
     page = await open_page(f"/portfolio/{payee.address}")
     await page.click(".hero [data-sign=claim]")
     await page.get_by_role("button", name="Claim for").click()
@@ -140,6 +141,9 @@ async def test_claim__only_royalties__pays_them(open_page, marketplace, keeper, 
     await expect(page.locator("main")).to_contain_text("This address holds nothing yet.")
     await expect(page.get_by_text("$0.50 was paid out: royalties")).to_be_visible()
     assert payments.royaltyOwedUsd6(payee) == 0
+
+    await second_tab.evaluate("renewFigures()")
+    await expect(second_tab.locator("main")).to_contain_text("This address holds nothing yet.")
 
 
 async def test_keys__deposit_create_revoke_withdraw__each_is_on_chain(open_page, marketplace):

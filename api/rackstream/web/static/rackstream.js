@@ -107,6 +107,8 @@ document.addEventListener('DOMContentLoaded', () => {
       address.searchParams.set('since', block);
       history.replaceState(null, '', address);
     }
+    // Without `since`, a portfolio that was emptied elsewhere would be "not found", and its old figures would stay.
+    if (!address.searchParams.has('since')) address.searchParams.set('since', 1);
     try {
       const answer = await fetch(address);
       if (!answer.ok) throw new Error(answer.status);
