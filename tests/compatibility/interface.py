@@ -40,7 +40,7 @@ ROOT = Path(__file__).resolve().parents[2]
 RELEASES = Path(__file__).with_name("released")
 NAMES = (
     *("32a956d", "3cf61a4", "15b924b", "399b190", "3eec50b", "0440f55", "a71f005", "cd0d2aa"),
-    *("0d75a90", "7a7e3bd", "0ab0acb", "26651a6"),
+    *("0d75a90", "7a7e3bd", "0ab0acb", "26651a6", "fdcab16"),
 )
 """The releases, oldest first."""
 
