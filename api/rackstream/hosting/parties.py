@@ -6,7 +6,7 @@ Each function sends its party's transactions, and returns instructions for whoev
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any, Final
 
@@ -20,7 +20,8 @@ from rackstream.errors import Conflict, PeerUnavailable
 from rackstream.features.clusters.reader.registry import find_vehicle
 from rackstream.features.platform import joining
 from rackstream.features.platform.plans import make_minter
-from rackstream.features.reporters.reader import ever_registered, read_operator, read_set
+from rackstream.features.reporters.messages import describe_short_bonds
+from rackstream.features.reporters.reader import Operator, ever_registered, read_operator, read_set
 from rackstream.features.shares import applying
 from rackstream.formatting import UNIT, price, utc
 from rackstream.hosting.config import Config
@@ -112,21 +113,29 @@ async def have_bond(run: Run, config: Config, bond_usd6: int) -> None:
 async def reporter_set_steps(platform: Platform) -> list[str]:
     """Return instructions for adding reporters, or a note on when the scheduled set starts."""
     known = await read_set(platform)
+    if blocking := _short_bonds(known.scheduled):
+        return [f"The next set of reporters cannot start. {blocking}"]
     if known.scheduled_at is not None:
         return [f"The next set of reporters starts at {utc(known.scheduled_at)}, by itself."]
-    members = [member.address for member in known.members]
     new = []
     for account in await ever_registered(platform):
         operator = await read_operator(platform, account)
         is_registered = operator.key and not operator.exit_at
         if is_registered and not operator.is_member:
-            new.append(operator.address)
+            new.append(operator)
     if not new:
-        return [] if members else ["Reporters join with `rackstream init --as reporter`."]
-    return [
+        return [] if known.members else ["Reporters join with `rackstream init --as reporter`."]
+    operators = [*known.members, *new]
+    accounts = " ".join(operator.address for operator in operators)
+    step = (
         "Anybody can register, so the oracle admin checks who the new reporters are. Then it runs"
-        f" `rackstream reporter set schedule {' '.join([*members, *new])}`."
-    ]
+        f" `rackstream reporter set schedule {accounts}`. {_short_bonds(operators)}"
+    )
+    return [step.rstrip()]
+
+
+def _short_bonds(operators: Iterable[Operator]) -> str:
+    return describe_short_bonds({operator.address: operator.bond_usd6 for operator in operators})
 
 
 async def operator_steps(run: Run, config: Config, changed: ChangedList) -> list[str]:

@@ -85,6 +85,18 @@ class RoleReader:
         """List every grant and revocation, oldest first."""
         return await self._changes.until(block.number) if self._changes else []
 
+    async def revoked(self, block: Block, account: Address) -> dict[int, int]:
+        """Return the Unix time at which an account lost each role that it has not got back."""
+        if self._changes is None:
+            return {}
+        own = (event for event in await self.changes(block) if event.fields["account"] == account)
+        newest = {event.fields["roleId"]: event for event in own}
+        return {
+            role: await self._changes.time_of(event)
+            for role, event in newest.items()
+            if event.name == "RoleRevoked"
+        }
+
     async def has_single_key_admin(self, block: Block) -> bool:
         """Whether the platform has real money, and an admin that is a key and not a contract."""
         if self._platform.deployment.is_test_money:

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from rackstream.chain.explain import Reverts
+from rackstream.features.reporters.bonds import MINIMUM_BOND_USD6
 from rackstream.features.reporters.fees import FeeStatement
 from rackstream.features.reporters.figures import describe_figures
 from rackstream.features.reporters.reader import (
@@ -41,6 +42,15 @@ def describe_operator(operator: Operator) -> str:
     if operator.exit_at:
         parts.append(f"leaving, bond can be withdrawn from {utc(operator.exit_at)}")
     return "; ".join(parts)
+
+
+def describe_short_bonds(bonds_usd6: Mapping[Address, int]) -> str:
+    """Name the operators whose bond keeps a new set from starting. Empty if there are none."""
+    return " ".join(
+        f"{operator} must first add {price(MINIMUM_BOND_USD6 - usd6)} to its bond."
+        for operator, usd6 in bonds_usd6.items()
+        if usd6 < MINIMUM_BOND_USD6
+    )
 
 
 def describe_set(reporters: ReporterSet) -> Iterator[str]:

@@ -126,7 +126,7 @@ class Course:
             case Stage.READY:
                 words = f"vote complete {cluster_id} {own_id}"
             case Stage.HAND_OVER:
-                words = f"init --cluster {cluster_id}"
+                words = f"init --cluster {cluster_id} --account ALIAS --rpc-url URL --platform URL"
             case _:
                 return None
         return f"rackstream {words}"

@@ -4,6 +4,7 @@ from datetime import UTC, datetime
 
 from ape import chain
 
+from rackstream.hosting.parties import reporter_set_steps
 from tests.support.contracts.reporters import key_of, signed
 
 
@@ -103,6 +104,58 @@ def test_notices__bond_is_lost__tell_holders_and_the_oracle_admin(
     command = notices(terminal, oracle_admin)["reporters-due"]["command"]
     terminal.ok(command.removeprefix("rackstream"), oracle_admin)
     assert notices(terminal, oracle_admin) == {}
+
+
+def follow(terminal, notice, account=None):
+    return terminal.ok(notice["command"].removeprefix("rackstream"), account)
+
+
+def blame(dispute_setup, terminal, subject):
+    terminal.ok(f"dispute rule {subject} --figures energyWh=1 --blame", dispute_setup.arbiter)
+    terminal.ok(f"dispute penalise {subject}", dispute_setup.challenger)
+
+
+def test_notices__dispute_ends_in_a_penalty__lead_each_signer_to_a_full_bond(
+    dispute_setup, terminal, oracle_admin
+):
+    short, rich, slow = dispute_setup.operators.accounts
+    for account in (short, rich):
+        terminal.ok(f"dev mint --to {account} --dollars 5000")
+    terminal.ok("reporter bond add 5000", rich)
+    subject = dispute_setup.post(dispute_setup.figures())
+
+    terminal.ok(f"dispute open {subject} --statement no", dispute_setup.challenger)
+    disputed = notices(terminal, short)["disputed-report"]
+    assert "loses $1,000.00 of its bond" in disputed["text"]
+    assert "challenged by" in follow(terminal, disputed)
+
+    blame(dispute_setup, terminal, subject)
+    assert "$1,000.00 has cut your reporter’s bond to $14,000.00" in str(notices(terminal, rich))
+    duty = notices(terminal, short)["bond-due"]
+    assert duty["command"] == "rackstream reporter bond add 1000"
+    follow(terminal, duty, short)
+    assert notices(terminal, short) == {}
+
+    assert notices(terminal, oracle_admin)["short-bond"]["text"] == (
+        f"A new set cannot keep all members. {slow} must first add $1,000.00 to its bond."
+    )
+
+
+def test_notices__penalty_blocks_the_scheduled_set__name_its_member(
+    dispute_setup, terminal, oracle_admin
+):
+    member, dropped, _ = dispute_setup.operators.accounts
+    subject = dispute_setup.post(dispute_setup.figures())
+    terminal.ok(f"reporter set schedule {member}", oracle_admin)
+    terminal.ok(f"dispute open {subject} --statement no", dispute_setup.challenger)
+
+    blame(dispute_setup, terminal, subject)
+
+    text = notices(terminal, oracle_admin)["reporters-due"]["text"]
+    assert f"cannot start. {member} must first add $1,000.00" in text
+    assert str(dropped) not in text
+    (step,) = dispute_setup.plan_runner.read(reporter_set_steps)
+    assert f"cannot start. {member} must first add $1,000.00" in step
 
 
 def test_notices__dead_gpus_are_reported__show_one_outage_at_once_until_they_recover(

@@ -80,7 +80,10 @@ def test_course__operator_is_replaced__has_a_notice_until_the_gpus_are_registere
     assert [system.authority.hasRole(role, one)[0] for one in (operator, successor)] == [0, 1]
     assert "already made" in follow(terminal, ready, holder)
     assert "hand-over" in notices(holder)
-    assert "takeover-due" in notices(successor)
+    assert notices(successor)["takeover-due"]["command"] == (
+        "rackstream init --cluster 1 --account ALIAS --rpc-url URL --platform URL"
+    )
+    assert notices(operator)["dismissed"]["weight"] == "warning"
     assert "gpus-due" in notices(trustee)
 
     # A late report of an hour under the predecessor ends nothing.

@@ -109,5 +109,6 @@ async def _bond_terms(platform: Platform) -> list[str]:
     return [
         "You lose the whole bond if your key signs two different reports of one round, and"
         f" {price(penalty)} each time it is at fault for wrong metrics.",
-        f"To get the bond back, you must be in no set, request it, and wait {duration(wait)}.",
+        f"To get the bond back, you must be in no set, request it, and wait {duration(wait)}."
+        " Only the oracle admin can take you out of a set, and the last reporter cannot leave.",
     ]
