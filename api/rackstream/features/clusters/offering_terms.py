@@ -66,7 +66,7 @@ _MAX_DAY: Final = 2**16 - 2
 """The latest day on which a lock-up can end. The Vehicle reserves day 2¹⁶ − 1 to mean "locked"."""
 _CLASSES: Final = ("Retail", "Professional", "Institution")
 
-_KEYS: Final = keys_of(ON_ORDER, ACCEPTANCE_TEST, MAX_TARIFF, MAX_CONTRACTED_RATE) | {
+KEYS: Final = keys_of(ON_ORDER, ACCEPTANCE_TEST, MAX_TARIFF, MAX_CONTRACTED_RATE) | {
     "price",
     "softCap",
     "hardCap",
@@ -82,7 +82,7 @@ _KEYS: Final = keys_of(ON_ORDER, ACCEPTANCE_TEST, MAX_TARIFF, MAX_CONTRACTED_RAT
     "excludedCountries",
     *(f"lock{name}" for name in _CLASSES),
 }
-_LOAN_KEYS: Final = keys_of(MAX_RATE, SHORTEST_TERM) | {
+LOAN_KEYS: Final = keys_of(MAX_RATE, SHORTEST_TERM) | {
     "rank",
     "maxPrincipal",
     "refinanceable",
@@ -315,7 +315,7 @@ def parse(
     hardware_usd6 = spec.get("pricePaidUsd6")
     sale = None
     charter = None
-    if (given := _table("offering", offering, _KEYS, problems)) is not None:
+    if (given := _table("offering", offering, KEYS, problems)) is not None:
         sale = _sale(given, hardware_usd6, authorised_shares, folder, problems)
         charter = _charter(given, spec, problems)
     problems.check(_require_sellable, sale, charter)
@@ -335,7 +335,7 @@ def parse_size(
     offering: object, price_paid_usd6: int, authorised_shares: int, problems: Problems
 ) -> SaleSize | None:
     """Parse only those keys of the section `offering` that decide what a share earns."""
-    given = _table("offering", offering, _KEYS, problems)
+    given = _table("offering", offering, KEYS, problems)
     if given is None:
         return None
     return problems.check(SaleSize, **_size(given, price_paid_usd6, authorised_shares, problems))
@@ -478,7 +478,7 @@ def parse_loans(loans: object, problems: Problems) -> tuple[LoanLimits, ...] | N
     check(_require, "number of loans", len(loans), 0, MAX_LOANS)
     by_rank: dict[int, list[LoanLimits]] = {}
     for loan in loans[:MAX_LOANS]:
-        given = _table("loans", loan, _LOAN_KEYS, problems)
+        given = _table("loans", loan, LOAN_KEYS, problems)
         rank = check(_rank, given, len(loans))
         term = check(SHORTEST_TERM.read, given, DEFAULT_SHORTEST_TERM)
         limits = check(

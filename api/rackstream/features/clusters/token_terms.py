@@ -24,30 +24,36 @@ def _in_words(key: str) -> str:
 
 
 def read_token_sales(
-    given: Mapping[str, object], name_of: Callable[[str], str] = _in_words
+    given: Mapping[str, object],
+    name_of: Callable[[str], str] = _in_words,
+    *,
+    forecast: TokenSales | None = None,
 ) -> TokenSales | None:
     """Read TOKEN_KEYS, which exclude the key `rent`. Returns None if none of them has a value.
 
-    `name_of` gives a key's name in errors. Raises InvalidInput.
+    A key that is left out keeps its value in `forecast`. `name_of` gives a key's name in errors.
+    Raises InvalidInput.
     """
     stated = {key for key, value in given.items() if value is not None and str(value).strip()}
     if stated.isdisjoint(TOKEN_KEYS):
         return None
     if "rent" in stated:
         raise Incoherent(f"give either {name_of('rent')} or token prices, not both")
-    flows = {}
+    flows = forecast.flows if forecast else {}
     for kind in _KINDS:
         priced = f"{kind}_price"
         counted = f"{kind}_throughput"
-        if (priced in stated) != (counted in stated):
+        if (priced in stated) != (counted in stated) and kind not in flows:
             raise Incoherent(
                 f"give both {name_of(priced)} (dollars per million tokens) and {name_of(counted)}"
                 " (tokens per second on one busy GPU)"
             )
-        if priced in stated:
+        usd6, per_second = flows.get(kind, TokenFlow())
+        if counted in stated:
             per_second = Fraction(parse_quantity(given[counted], name_of(counted)), UNIT)
+        if priced in stated:
             usd6 = parse_amount(given[priced], name_of(priced), is_price=True)
-            flows[kind] = TokenFlow(usd6, per_second)
+        flows[kind] = TokenFlow(usd6, per_second)
     sales = TokenSales(**flows)
     if not sales.flows:
         raise Incoherent("at least one throughput must be above 0 tokens per GPU-second")

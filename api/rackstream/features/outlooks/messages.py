@@ -56,10 +56,10 @@ def case_rows(outlook: Outlook, invested_usd6: int) -> dict[str, list[str]]:
     if any(case.is_repaid_sooner for case in cases):
         rows["Holders’ figures assume loans are repaid"] = _assumed_payments
     for rank in range(len(outlook.deal.debts)):
-        lenders = f"Loan {rank + 1}: lenders’" if len(outlook.deal.debts) > 1 else "Lenders’"
-        rows[f"{lenders} annual return"] = partial(_lenders_return, rank)
+        loan = f" on loan {rank + 1}" if len(outlook.deal.debts) > 1 else ""
+        rows[f"Lenders’ annual return{loan}"] = partial(_lenders_return, rank)
         if any(case.lenders[rank].lost_usd6 for case in cases):
-            rows[f"{lenders} loss"] = partial(_lenders_loss, rank)
+            rows[f"Lenders’ loss{loan}"] = partial(_lenders_loss, rank)
     return {name: [show(case) for case in cases] for name, show in rows.items()}
 
 

@@ -33,12 +33,14 @@ class DealLoan:
 @dataclass(frozen=True, kw_only=True)
 class DealTerms:
     """`subscriptions` are in whole shares. `loans` begin with the most senior. `written` is the
-    offering of a cluster file. Without one, the offering allows exactly these shares and loans."""
+    offering of a cluster file. Without one, the offering allows exactly these shares and loans.
+    `unused_credit` says how much of the file's loans is not borrowed."""
 
     share_price_usd6: int
     subscriptions: Mapping[Address, int]
     loans: Sequence[DealLoan]
     written: OfferingPlan | None = None
+    unused_credit: str | None = None
 
     @property
     def limits(self) -> tuple[LoanLimits, ...]:
@@ -94,5 +96,7 @@ class DealTerms:
                         f" For {counted(months, 'year')}, set months to {12 * months}."
                     )
                 )
+        if self.unused_credit:
+            yield grave_risk(f"{self.unused_credit}.")
         if self.loans:
             yield f"A loan that is {GRACE_DAYS} days late defaults. Its lender can force a sale."

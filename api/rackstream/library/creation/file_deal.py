@@ -43,9 +43,13 @@ def file_deal(
     _require_admissible(sold, needed, offering)
     shares = sum(sold.values())
     cast = [*lenders, *(party.address for party in _LENDERS[len(lenders) :])]
-    loans = _loans(terms.selling(shares, shares), cast)
+    selling = terms.selling(shares, shares)
     return DealTerms(
-        share_price_usd6=terms.size.price_usd6, subscriptions=sold, loans=loans, written=offering
+        share_price_usd6=terms.size.price_usd6,
+        subscriptions=sold,
+        loans=_loans(selling, cast),
+        written=offering,
+        unused_credit=terms.unused_credit(selling.on_chain()),
     )
 
 

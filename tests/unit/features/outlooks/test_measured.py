@@ -107,6 +107,7 @@ def test_outlook__the_visitor_names_a_rent__is_no_longer_uneven(outlook_after):
     outlook = outlook_after(payments)
 
     assert "Uneven revenue" in outlook.labels
+    assert "$" not in outlook.doubts[0].text
     assert outlook.uneven_returns_bps == [
         outlook.middle_case.return_bps,
         outlook.assuming(rent=2).middle_case.return_bps,

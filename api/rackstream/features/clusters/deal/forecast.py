@@ -24,6 +24,7 @@ PRICE: Final = Term("price", "price", PER_GPU_HOUR, (0, MAX_RENT_USD6), (50_000,
 UTILISATION: Final = Term("utilisation", "utilisation", PERCENT, (1, BPS), (500, BPS))
 FEES: Final = Term("fees", "fees", PERCENT, (0, BPS - 1), (100, 5_000))
 FIXED_MONTHS: Final = Term("fixedMonths", "fixedMonths", MONTHS, (0, 180))
+KEYS: Final = keys_of(PRICE, UTILISATION, FEES, FIXED_MONTHS) | {*map(to_camel, TOKEN_KEYS)}
 
 DEFAULT_UTILISATION_BPS: Final = 7_000
 
@@ -105,8 +106,7 @@ def parse_forecast(table: Mapping[str, Any], gpu_model: str, problems: Problems)
     """Parse the section `[forecast]`. Adds any errors to `problems`, and then returns None."""
     check = problems.check
     names = {"rent": PRICE.key} | {key: to_camel(key) for key in TOKEN_KEYS}
-    known = {*keys_of(PRICE, UTILISATION, FEES, FIXED_MONTHS), *names.values()}
-    check_keys(table, known, "[forecast]", problems.add)
+    check_keys(table, KEYS, "[forecast]", problems.add)
     tokens = check(
         read_token_sales, {key: table.get(name) for key, name in names.items()}, names.get
     )

@@ -45,7 +45,7 @@ _CHARTER_KEYS: Final = keys_of(ACCEPTANCE_TEST, MAX_TARIFF, MAX_CONTRACTED_RATE)
     "lockProfessional",
     "lockInstitution",
 }
-_KEYS: Final = _CHARTER_KEYS | {AGE.key, CLOSES_AFTER.key, "trustee", "transferAgent", "prospectus"}
+KEYS: Final = _CHARTER_KEYS | {AGE.key, CLOSES_AFTER.key, "trustee", "transferAgent", "prospectus"}
 _DIGEST: Final = re.compile(r"0x[0-9a-fA-F]{64}")
 
 _UNDECIDED: Final = {
@@ -113,7 +113,7 @@ def parse(
     """Parse the sections `owned` and `loans`; None if there are problems."""
     check = problems.check
     given = check(as_table, section, "owned") or {}
-    check_keys(given, _KEYS, "[owned]", problems.add)
+    check_keys(given, KEYS, "[owned]", problems.add)
     age_seconds = check(AGE.read, given)
     open_seconds = check(CLOSES_AFTER.read, given, DAY_SECONDS)
     trustee = check(parse_address, given.get("trustee"), "trustee")
