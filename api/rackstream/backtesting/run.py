@@ -61,6 +61,7 @@ def backtest(
         days, until: The period to read from Prometheus. Default: the last 30 days.
         rent: Dollars for a busy GPU-hour. Default: the price in the file's forecast.
         input_price, output_price: Instead, dollars for a million tokens of vLLM or SGLang.
+            The forecast's `fees` are deducted from these prices, and from `rent`.
         selector: Labels that choose the GPUs, such as `'cluster="a"'`.
         vllm_selector: Labels that choose their counters. Default: `selector`.
         token: A bearer token for Prometheus.
@@ -86,18 +87,23 @@ def backtest(
     terms = outlook.deal.terms
     power = PowerModel(int(cluster.spec["gpuIdlePowerWatts"]), terms.gpu_max_power_watts)
     token_price = _token_price(rent, input_price, output_price)
-    income = rent_income(optional(values.dollars, "rent", rent), cluster)
+    income = rent_income(optional(values.dollars, "rent", rent), cluster.forecast)
+    unused = [] if token_price else _unused("token prices", vllm_selector=vllm_selector)
 
     if prometheus is None:
         _refuse_for_trace(days=days, until=until, selector=selector, input_price=token_price)
+        unused += _unused(option("prometheus"), token=token, tenant=tenant)
         layout = Layout.parse(trace_layout, option("trace_layout"))
         reading = _stage(progress, 0, _READING_PART)
         saved = TraceHistory(load_trace(values.file("trace", trace), layout, reading), power)
         if (span := (saved.end_ms - saved.start_ms) // 1_000 // DAY_SECONDS) > MAX_DAYS:
             raise OutOfRange("the trace's number of days", span, 0, MAX_DAYS)
         measurement = measure(saved, terms, _stage(progress, _READING_PART, 1))
-        return summarise(cluster, outlook, history=saved, measurement=measurement, income=income)
+        return summarise(
+            cluster, outlook, history=saved, measurement=measurement, income=income, unused=unused
+        )
 
+    unused += _unused(option("trace"), trace_layout=trace_layout)
     server = Prometheus(prometheus, selector, token, tenant)
     period_ms = _period_ms(days, until)
     exempt_loopback()
@@ -116,8 +122,16 @@ def backtest(
                 range(history.start_ms, history.end_ms),
             )
             measurement = measure(history, terms, progress)
-            income = token_income(token_price, inputs, outputs, measurement.hours)
-    return summarise(cluster, outlook, history=history, measurement=measurement, income=income)
+            income = token_income(
+                token_price,
+                cluster.forecast,
+                inputs=inputs,
+                outputs=outputs,
+                hours=measurement.hours,
+            )
+    return summarise(
+        cluster, outlook, history=history, measurement=measurement, income=income, unused=unused
+    )
 
 
 def _stage(progress: Callable[[float], None], start: float, end: float) -> Callable[[float], None]:
@@ -143,6 +157,13 @@ def _refuse_for_trace(**given: object) -> None:
                 f"{option(name)} needs {option('prometheus')}: the option does not apply to a"
                 f" trace file"
             )
+
+
+def _unused(missing: str, **given: object) -> list[str]:
+    """Warn of each option that has a value, but has no effect without `missing`."""
+    flags = {"token": "--token-file"}
+    names = (option(name, flag=flags.get(name)) for name, value in given.items() if value)
+    return [f"The option {name} is not used, because it needs {missing}." for name in names]
 
 
 def _period_ms(days: object, until: object) -> range:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gc
+import re
 import time
 from array import array
 from bisect import bisect_left
@@ -19,7 +20,7 @@ import numpy as np
 from rackstream.backtesting.history import Flags, Floats, Integers
 from rackstream.domain.telemetry.epochs import EPOCH_MS
 from rackstream.errors import SourceUnavailable, reason_of
-from rackstream.recordings.prometheus import Prometheus, QueryTooLarge, Series
+from rackstream.recordings.prometheus import ExactNameNeeded, Prometheus, QueryTooLarge, Series
 
 _ATTEMPTS: Final = 3
 _MAX_PAUSE_SECONDS: Final = 60
@@ -93,11 +94,23 @@ class ScrapeReader:
         self.server = server
         self._http = http
         self._request_minutes = max(_REQUEST_GPU_MINUTES // gpu_count, 1)
+        # All of the server's metrics, once it has refused a pattern for their names.
+        self._names: list[str] | None = None
 
     @_without_garbage_collection()
-    def read(self, period_ms: range, *matchers: str) -> list[Scrapes]:
+    def read(self, period_ms: range, name_pattern: str, *matchers: str) -> list[Scrapes]:
         """Read the matching series, without values that are negative or no number."""
-        selector = self.server.select("", *matchers)
+        server = self.server
+        if self._names is None:
+            try:
+                return self._read(period_ms, server.select_any(name_pattern, *matchers))
+            except ExactNameNeeded:
+                self._names = server.data_in(self._get("label/__name__/values")) or []
+        names = filter(re.compile(name_pattern).fullmatch, self._names)
+        selectors = (server.select(name, *matchers) for name in names)
+        return [series for selector in selectors for series in self._read(period_ms, selector)]
+
+    def _read(self, period_ms: range, selector: str) -> list[Scrapes]:
         found: defaultdict[frozenset[tuple[str, str]], _Points] = defaultdict(_Points)
         for span_ms, series in self.query(period_ms, lambda window: selector + window):
             found[frozenset(series.labels.items())].add(series, span_ms)

@@ -13,8 +13,10 @@ from rackstream.backtesting.payouts import Payouts
 from rackstream.backtesting.result import Backtest, Gap
 from rackstream.backtesting.tokens import TokenCount
 from rackstream.domain.payments.prices import Price
+from rackstream.domain.revenue.outlook.assumptions import net_of_fees_down
 from rackstream.domain.telemetry.figures import Totals
 from rackstream.features.clusters.cluster_file import ClusterFile
+from rackstream.features.clusters.deal.forecast import Forecast
 from rackstream.features.clusters.outlook import Outlook
 from rackstream.features.clusters.terms import MAX_RATE
 from rackstream.formatting import (
@@ -25,6 +27,7 @@ from rackstream.formatting import (
     price,
     share_count,
 )
+from rackstream.kit.units import PERCENT
 from rackstream.library.days import sums_of
 from rackstream.types import BPS, EPOCH_SECONDS
 
@@ -42,9 +45,13 @@ class Income:
     warnings: Sequence[str] = ()
 
 
-def rent_income(rent_usd6: int | None, cluster: ClusterFile) -> Income:
-    usd6 = cluster.forecast.net_price_usd6 if rent_usd6 is None else rent_usd6
+def rent_income(rent_usd6: int | None, forecast: Forecast) -> Income:
+    """The forecast's fees apply to any rent, as in the outlook."""
+    gross_usd6 = forecast.price_usd6 if rent_usd6 is None else rent_usd6
+    usd6 = net_of_fees_down(gross_usd6, forecast.fees_bps)
     source = ", the forecast's price" if rent_usd6 is None else ""
+    if forecast.fees_bps:
+        source = f": {price(gross_usd6)}{source}{_less_fees(forecast)}"
 
     def of_day(_: int, hours: Sequence[Totals]) -> int:
         return sum(hour.busy_gpu_seconds for hour in hours) * usd6 // EPOCH_SECONDS
@@ -57,10 +64,16 @@ def rent_income(rent_usd6: int | None, cluster: ClusterFile) -> Income:
 
 
 def token_income(
-    token_price: Price, inputs: TokenCount, outputs: TokenCount, hours: Sequence[Totals]
+    token_price: Price,
+    forecast: Forecast,
+    *,
+    inputs: TokenCount,
+    outputs: TokenCount,
+    hours: Sequence[Totals],
 ) -> Income:
     def of_day(day: int, _: Sequence[Totals]) -> int:
-        return token_price.charge_up_usd6(inputs.days[day], outputs.days[day])
+        charged_usd6 = token_price.charge_up_usd6(inputs.days[day], outputs.days[day])
+        return net_of_fees_down(charged_usd6, forecast.fees_bps)
 
     busy_seconds = max(sum(hour.busy_gpu_seconds for hour in hours), 1)
     return Income(
@@ -68,7 +81,7 @@ def token_income(
         pricing=f"{price(token_price.input)} and {price(token_price.output)} a million tokens",
         assumed=(
             f"Every token was paid, cached ones too: {price(token_price.input)} for a million of"
-            f" input, and {price(token_price.output)} of output."
+            f" input, and {price(token_price.output)} of output{_less_fees(forecast)}."
         ),
         measured=[
             f"{sum(inputs.days):,} input and {sum(outputs.days):,} output tokens, by the servers'"
@@ -78,6 +91,11 @@ def token_income(
     )
 
 
+def _less_fees(forecast: Forecast) -> str:
+    fees_bps = forecast.fees_bps
+    return f", less the file's fees of {PERCENT.show(fees_bps)}" if fees_bps else ""
+
+
 def summarise(
     cluster: ClusterFile,
     outlook: Outlook,
@@ -85,7 +103,9 @@ def summarise(
     history: History,
     measurement: Measurement,
     income: Income,
+    unused: Sequence[str],
 ) -> Backtest:
+    """`unused` has a warning for each of the user's options that has no effect."""
     start = history.start_ms // 1_000
     payouts = Payouts(
         outlook.deal, start, pays_available_only=cluster.pay_available_only is not False
@@ -100,7 +120,7 @@ def summarise(
     unpaid_operator, unpaid_lenders = payouts.unpaid_usd6()
     gpu_count = outlook.deal.terms.gpu_count
     provenance = history.provenance()
-    warnings = [*doubts(cluster, measurement, provenance), *income.warnings]
+    warnings = [*unused, *doubts(cluster, measurement, provenance), *income.warnings]
     for usd6, what in ((unpaid_operator, "running costs"), (unpaid_lenders, "payments to lenders")):
         if usd6:
             warnings.append(

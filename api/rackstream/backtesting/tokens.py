@@ -20,7 +20,7 @@ from rackstream.domain.telemetry.figures import Totals
 from rackstream.errors import Incoherent, NotFound
 from rackstream.formatting import counted, utc
 from rackstream.option_names import option
-from rackstream.recordings.gpu_metrics import name_matcher
+from rackstream.recordings.gpu_metrics import name_pattern
 from rackstream.types import DAY_MS
 
 INPUT: Final = "vllm:prompt_tokens_total"
@@ -60,11 +60,11 @@ class TokenCount:
         """Raises NotFound if there is no series, and Incoherent if one is no counter."""
         names = (self._metric, self._metric.replace("vllm", "sglang"))
         # Some collectors replace the colon.
-        matcher = name_matcher(name.replace(":", "[:_]") for name in names)
+        pattern = name_pattern(name.replace(":", "[:_]") for name in names)
         for start_ms in self._period_ms[::DAY_MS]:
             day_ms = range(start_ms, min(start_ms + DAY_MS, self._period_ms.stop))
             since_ms = start_ms if self.days else start_ms - EPOCH_MS
-            found = reader.read(range(since_ms, day_ms.stop), matcher)
+            found = reader.read(range(since_ms, day_ms.stop), pattern)
             self.days.append(self.count_day(found, day_ms))
         if not self._last_scrapes:
             wanted = " or ".join(map(reader.server.select, names))

@@ -23,9 +23,13 @@ _CACHED_NUMBERS: Final = 100_000
 
 
 class BusyCells:
-    """Parses utilisation into basis points. `fully_busy` is the value that means 100 %."""
+    """Parses utilisation into basis points. `fully_busy` is the value that means 100 %.
+    `advice` follows the error for a value out of range."""
 
-    def __init__(self, fully_busy: int, column: str, known: dict[str, int] | None = None) -> None:
+    def __init__(
+        self, fully_busy: int, column: str, known: dict[str, int] | None = None, *, advice: str = ""
+    ) -> None:
+        self._advice = advice
         self._fully_busy = fully_busy
         self._column = column
         self._known = {} if known is None else known
@@ -54,7 +58,8 @@ class BusyCells:
             bps = round(number * BPS / fully_busy)
             if 0 <= bps <= BPS:
                 return bps
-        raise bad_cell(self._column, text, row, f"is outside 0 to {fully_busy}", [0, fully_busy])
+        rule = f"is outside 0 to {fully_busy}{self._advice}"
+        raise bad_cell(self._column, text, row, rule, [0, fully_busy])
 
 
 def parse_power(text: str, unit_mw: int) -> int:

@@ -31,6 +31,9 @@ _TOO_LARGE: Final = re.compile(
 )
 """How Prometheus, VictoriaMetrics, Mimir and Thanos refuse a query for its size."""
 
+_EXACT_NAME: Final = re.compile("unsupported matchtype for the __name__ label")
+"""How Google's managed Prometheus refuses a pattern for a metric's name."""
+
 _MATCHER: Final = (
     r"""\s*[A-Za-z_]\w*\s*(?:=~|!~|!=|=)\s*(?:"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*')\s*"""
 )
@@ -39,6 +42,10 @@ _SELECTOR: Final = re.compile(rf"{_MATCHER}(?:,{_MATCHER})*")
 
 class QueryTooLarge(SourceUnavailable):
     """The server refuses a query, but may answer it for a shorter period."""
+
+
+class ExactNameNeeded(SourceUnavailable):
+    """The server takes no pattern for a metric's name."""
 
 
 class Series(NamedTuple):
@@ -95,6 +102,10 @@ class Prometheus:
         """Write the PromQL for a metric's series that pass the selector and `matchers`."""
         return f"{metric}{{{','.join(filter(None, [*matchers, self._matchers]))}}}"
 
+    def select_any(self, name_pattern: str, *matchers: str) -> str:
+        """Like `select`, for all metrics whose name matches a regular expression."""
+        return self.select("", f'__name__=~"{name_pattern}"', *matchers)
+
     def request(self, endpoint: str, **parameters: str | int) -> dict[str, Any]:
         """Return the arguments for an httpx client's `get`."""
         headers = {"Authorization": f"Bearer {self.token}"} if self.token else {}
@@ -127,8 +138,11 @@ class Prometheus:
             raise self._failure(answer)
         # Thanos and remote reads warn if a store did not answer. That would look like downtime.
         if problem := document.get("error") or document.get("warnings"):
+            message = f"{self.name} says: {str(problem)[:_SHOWN_CHARS]}"
+            if _EXACT_NAME.search(str(problem)):
+                raise ExactNameNeeded(message)
             kind = QueryTooLarge if _TOO_LARGE.search(str(problem)) else SourceUnavailable
-            raise kind(f"{self.name} says: {str(problem)[:_SHOWN_CHARS]}")
+            raise kind(message)
         if document.get("isPartial"):
             raise SourceUnavailable(
                 f"{self.name} gave a partial answer. Try again when all its storage nodes are up"

@@ -7,12 +7,16 @@ import math
 import re
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from itertools import chain
 from typing import Any, Final
 
 from rackstream.errors import TableRefused
+from rackstream.recordings.busy_units import BusyUnits
 from rackstream.recordings.gpu_metrics import (
     BUSY,
     BUSY_METRICS,
+    BUSY_RATIO,
     INSTANCE,
     PERCENT,
     POWER_METRICS,
@@ -21,7 +25,6 @@ from rackstream.recordings.gpu_metrics import (
     metric_of,
     model_of,
     part_of_gpu,
-    unit_of,
 )
 
 MAX_CHARS: Final = 10**9
@@ -56,10 +59,12 @@ def table_of(lines: Iterable[str], notes: list[str]) -> Iterator[str]:
     """Yield one row for each GPU and time. Adds to `notes` what was left out."""
     text = _whole_text(lines)
     yield "time (ms),value,power,uuid,modelName\n"
-    for gpu, starts in _series_by_gpu(text, notes).items():
+    by_gpu = _series_by_gpu(text, notes)
+    units = _units_of_ratios(text, chain.from_iterable(by_gpu.values()))
+    for gpu, starts in by_gpu.items():
         try:
             series = [entry for start in starts if (entry := _decode(text, start, notes))]
-            merged = _merged(series)
+            merged = _merged(series, units)
             watts = _watts(series)
         except (KeyError, TypeError, ValueError, OverflowError):
             raise TableRefused(
@@ -69,6 +74,18 @@ def table_of(lines: Iterable[str], notes: list[str]) -> Iterator[str]:
         names = ",".join('"' + str(name).replace('"', '""') + '"' for name in (gpu, model or ""))
         for at_ms in sorted(merged):
             yield f"{at_ms},{merged[at_ms]:.4f},{watts.get(at_ms, '')},{names}\n"
+
+
+def _units_of_ratios(text: str, starts: Iterable[int]) -> BusyUnits:
+    """Collect all GPUs' values of the metric whose unit depends on DCGM's version."""
+    units = BusyUnits()
+    for start in starts if BUSY_RATIO in text else ():
+        # A damaged series is reported when its GPU is read.
+        with suppress(KeyError, TypeError, ValueError, OverflowError):
+            entry = _decode(text, start, [])
+            if entry["metric"]["__name__"] == BUSY_RATIO:
+                units.add(BUSY_RATIO, {float(value) for _, value in entry["values"]})
+    return units
 
 
 def _watts(series: list[Any]) -> dict[int, float]:
@@ -131,7 +148,7 @@ def _decode(text: str, start: int, notes: list[str]) -> Any:
     return None
 
 
-def _merged(series: list[Any]) -> dict[int, float]:
+def _merged(series: list[Any], units: BusyUnits) -> dict[int, float]:
     """Merge one GPU's series into percentages by time. Of two pods' values the higher one counts,
     and MIG instances add up by their size."""
     by_source: defaultdict[tuple[str, str], dict[int, float]] = defaultdict(dict)
@@ -144,8 +161,8 @@ def _merged(series: list[Any]) -> dict[int, float]:
         if instance and metric == BUSY:
             # DCGM does not measure this for instances, and shows 0.
             continue
-        shown = (float(value) for _, value in entry["values"])
-        unit = unit_of(labels["__name__"], shown) if metric else PERCENT
+        shown = {float(value) for _, value in entry["values"]}
+        unit = units.unit_of(labels["__name__"], shown) if metric else PERCENT
         factor = float(unit.scale / PERCENT.scale) * float(part_of_gpu(labels) if instance else 1)
         values = by_source[metric, instance]
         for at, value in entry["values"]:

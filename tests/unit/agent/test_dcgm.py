@@ -254,6 +254,25 @@ def test_parse_dcgm__mig_instance_repeated_for_each_pod__counts_once():
     assert [gpu.busy_bps for gpu in parse_dcgm(text).gpus] == [BPS * 3 // 7]
 
 
+@pytest.mark.parametrize(
+    "older", ['DCGM_FI_DEV_GPU_UTIL{UUID="a"} 1', 'DCGM_FI_PROF_GR_ENGINE_ACTIVE{UUID="a"} 0.01']
+)
+def test_parse_dcgm__an_older_name_beside_the_newer__counts(older):
+    """With DCGM 4.6, the newer name is in percent."""
+    (gpu,) = parse_dcgm(f'DCGM_FI_DEV_GPU_UTIL_RATIO{{UUID="a"}} 1\n{older}').gpus
+
+    assert gpu.busy_bps == 100
+
+
+@pytest.mark.parametrize(("labels", "invalid"), [(',pod="x"', 0), ("", 1)])
+def test_parse_dcgm__a_ratio_above_one__is_invalid_unless_it_is_a_pods_sum(labels, invalid):
+    name = "DCGM_FI_DEV_GPU_UTIL_RATIO"
+    readings = parse_dcgm(f'{name}{{UUID="a"}} 0.57\n{name}{{UUID="a"{labels}}} 1.3')
+
+    assert [gpu.busy_bps for gpu in readings.gpus] == [5_700]
+    assert len(readings.missing) == invalid
+
+
 def test_parse_dcgm__no_uuid__names_the_label():
     with pytest.raises(
         SourceUnavailable, match="none of the exporter's metrics has the label UUID"

@@ -11,6 +11,7 @@ from rackstream.tables.layout import Layout
 
 TIMES = [1_794_650_000 + 60 * minute for minute in range(3)]
 GPU_A, GPU_B = (f"GPU-0a0a0a0a-1111-2222-3333-00000000000{number}" for number in range(2))
+RATIO = "DCGM_FI_DEV_GPU_UTIL_RATIO"
 
 
 def three_minutes_of(header, *rows):
@@ -66,6 +67,8 @@ FILES = {
     "grafana's series": (three_minutes_of(",".join(["Time", *GRAFANA]), "80,,20,1980"), ""),
     "grafana's legends": (three_minutes_of(f"Time,{GPU_A},{GPU_A},{GPU_B} job-7", ",80,20"), ""),
     "other metrics": (three_minutes_of("time,left,right,CPU %,left temp", "80,20,5,60"), "gpu=*"),
+    "exporter 4.9": (three_minutes_of(f"timestamp,UUID,{RATIO}", "a,0.8", "b,0.2"), ""),
+    "DCGM 4.6": (three_minutes_of(f"timestamp,UUID,{RATIO}", "a,80", "b,20"), f"value={RATIO}"),
     "one gpu a host": (three_minutes_of("time,host,utilization.gpu", "a,80", "b,20"), ""),
 }
 
@@ -80,6 +83,12 @@ def test_read_trace__as_a_tool_saves_it__has_the_two_gpus(text, layout):
     trace = read(text, layout)
 
     assert sorted(list(gpu.busy_bps) for gpu in trace.series) == [[2_000] * 3, [8_000] * 3]
+
+
+def test_read_trace__an_idle_gpu_of_dcgm_4_6__has_the_unit_of_the_others():
+    answer = [series(1, metric=RATIO, UUID=GPU_A), series(90, metric=RATIO, UUID=GPU_B)]
+
+    assert [gpu.busy_bps[0] for gpu in read(json.dumps(answer)).series] == [100, 9_000]
 
 
 def test_read_trace__log_of_one_gpu__needs_no_id():
@@ -97,6 +106,11 @@ def test_read_trace__log_of_one_gpu__needs_no_id():
             three_minutes_of("timestamp, name, utilization.gpu", "L4, 50", "L4, 50"),
             "column gpu is missing",
             id="two GPUs without ids",
+        ),
+        pytest.param(
+            three_minutes_of(f"timestamp,UUID,{RATIO}", "a,80"),
+            r"If the values are in percent, add 'value=#3 \(%\)'",
+            id="percent under the name of a ratio",
         ),
         pytest.param("# gpu  pwr  sm\n    0  300  80\n", "dmon -o DT", id="dmon without times"),
         pytest.param(

@@ -28,7 +28,7 @@ def test_read__rate_limited_tenant__waits_as_long_as_the_server_asks(monkeypatch
         return httpx.Response(200, json={"data": {"result": []}})
 
     http = httpx.Client(transport=httpx.MockTransport(answer))
-    ScrapeReader(http, Prometheus("http://127.0.0.1", tenant="team"), 1).read(range(60_000))
+    ScrapeReader(http, Prometheus("http://127.0.0.1", tenant="team"), 1).read(range(60_000), BUSY)
 
     assert pauses == [5]
 

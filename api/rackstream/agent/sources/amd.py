@@ -39,7 +39,7 @@ def parse_amd(text: str) -> Readings:
     metrics, missing = metrics_in(_PREFIX.sub("", text), AMD_METRICS)
     # By the GPU's name, then by the exporter's number of the device.
     gpus: defaultdict[str, dict[str, dict[str, int]]] = defaultdict(dict)
-    for metric, labels, value in metrics:
+    for metric, labels, value, _ in metrics:
         if not is_later_partition(labels):
             gpus[serial_of(labels)].setdefault(labels.get("gpu_id", "?"), {})[metric] = value
     missing += (

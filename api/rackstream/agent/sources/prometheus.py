@@ -20,8 +20,14 @@ from rackstream.agent.sources.exporter import ExporterMeter, Metric, convert
 from rackstream.agent.sources.meter import ONE_OFF_SECONDS, Readings
 from rackstream.errors import SourceUnavailable
 from rackstream.limited_http import at_most
-from rackstream.recordings.gpu_metrics import BUSY, model_of, name_matcher, uuid_of
-from rackstream.recordings.prometheus import LATE_INTERVALS, MAX_RESPONSE_BYTES, Prometheus, Series
+from rackstream.recordings.gpu_metrics import BUSY, model_of, name_pattern, uuid_of
+from rackstream.recordings.prometheus import (
+    LATE_INTERVALS,
+    MAX_RESPONSE_BYTES,
+    ExactNameNeeded,
+    Prometheus,
+    Series,
+)
 
 MAX_AGE_SECONDS: Final = 90
 """One and a half times Prometheus's default interval between scrapes."""
@@ -55,6 +61,11 @@ class PrometheusMeter(ExporterMeter):
                 now, by_gpu = await self._recent_series()
         except (httpx.HTTPError, TimeoutError) as error:
             raise SourceUnavailable(f"{server.name} {self._failure(error)}") from None
+        except ExactNameNeeded:
+            raise SourceUnavailable(
+                f"{server.name} takes only exact metric names, so the agent cannot read it. Read"
+                " the exporters directly: use --dcgm-url, or RACKSTREAM_AGENT_SOURCE=dcgm"
+            ) from None
         metrics: list[Metric] = []
         for uuid, series in by_gpu.items():
             scrape = self._scrape_to_show(uuid, series, now)
@@ -75,7 +86,7 @@ class PrometheusMeter(ExporterMeter):
         clock = await self._query("vector(time())")
         if not clock:
             raise SourceUnavailable(f"{self._server.name} did not return its current time")
-        wanted = self._server.select("", name_matcher(dcgm.METRICS))
+        wanted = self._server.select_any(name_pattern(dcgm.METRICS))
         by_gpu = defaultdict(list)
         for series in await self._query(f"{wanted}[{_WINDOW_AGES * self._max_age_seconds}s]"):
             by_gpu[uuid_of(series.labels) or ""].append(series)
