@@ -29,6 +29,9 @@ class Kind(Enum):
     TOTAL = auto()
 
 
+CHANGES: Final = (Kind.ADJUSTMENT, Kind.OUTGOING)
+"""The kinds of row that change another line."""
+
 REFERENCES_OF_0_4: Final = (
     "reference|ref|invoice|invoice number|invoice no|invoice id|id|transaction id"
     "|balance transaction id|number|referenz"

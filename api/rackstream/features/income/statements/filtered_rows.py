@@ -1,0 +1,75 @@
+"""Decides whether a row that `--where` or `only=` leaves out still changes a line that they keep.
+
+A refund seldom repeats its payment's labels, so it follows the line that it names. That is safe
+only if the name means nothing else. An invoice that is split over clusters has rows on both sides
+of the filter, and so has a booking in a double-entry ledger.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
+
+from rackstream.features.income.statements.doubts import Doubts
+from rackstream.features.income.statements.entries import Entry
+from rackstream.features.income.statements.formats import CHANGES, Kind
+from rackstream.features.income.statements.lines import Line
+from rackstream.features.income.statements.periods import day_text
+from rackstream.features.income.statements.row_texts import spelled
+
+
+class FilteredRows:
+    """The rows that fail a filter. Rows that the user has left out by name are not among them.
+
+    Attributes:
+        changes: The rows that may change a line, with the kind that they have without a filter.
+        amounts: Their amounts by row number, as far as `parse` can read them.
+    """
+
+    def __init__(
+        self,
+        entries: Iterable[Entry],
+        *,
+        income: Sequence[Entry],
+        parse: Callable[[Entry], int | None],
+        doubts: Doubts,
+    ) -> None:
+        self._doubts = doubts
+        self.changes: list[Entry] = []
+        # The labels under which each reference is booked outside the filter.
+        self._elsewhere: defaultdict[str, set[tuple[str, ...]]] = defaultdict(set)
+        kept = {(spelled(entry.cells["reference"]), day_text(entry)) for entry in income}
+        for entry in entries:
+            kind = entry.kind_if_kept
+            reference = spelled(entry.cells["reference"])
+            is_other_side = (reference, day_text(entry)) in kept and not _is_marked(entry)
+            if kind in CHANGES and not is_other_side:
+                self.changes.append(replace(entry, kind=kind))
+            elif reference and kind in (*CHANGES, Kind.INCOME, Kind.UNKNOWN):
+                self._elsewhere[reference].add(entry.labels)
+        self.amounts = {e.row: usd6 for e in self.changes if (usd6 := parse(e)) is not None}
+
+    def follows(self, change: Entry, line: Line, names: Sequence[str]) -> bool:
+        """Whether a row changes the kept line that it names, by one of `names`. If a refund may be
+        for that line but cannot be deducted, warn."""
+        shared = [
+            self._elsewhere[name] for name in {line.reference, *names} if name in self._elsewhere
+        ]
+        if not shared and change.row in self.amounts:
+            return True
+        is_theirs = any(change.labels in labels for labels in shared)
+        if change.sign < 0 and _is_marked(change) and not is_theirs:
+            reason = "may be for a row that is left out" if shared else "has no amount in dollars"
+            self._doubts.add(
+                "filtered refund",
+                f"Row {change.row} reads like a refund of {line.reference}, but {reason}. It is not"
+                " deducted. To deduct it, change the row so that the filter keeps it, in dollars.",
+                f"row {change.row}",
+            )
+        return False
+
+
+def _is_marked(entry: Entry) -> bool:
+    """Whether a row reads like a refund, or has no label that assigns it elsewhere."""
+    return entry.reads_like_refund or not any(entry.labels)
