@@ -11,7 +11,7 @@ from rackstream.domain.signing.codec import to_hex
 from rackstream.formatting import UNIT, abridged, counted, exact_dollars, utc
 
 _WORDS: Final = {
-    Section.REPORTS: "reports, from the agents' signed samples",
+    Section.REPORTS: "reports, from the reporters' signatures and any samples",
     Section.WATERFALL: "distributions, from payments, reports and specifications",
     Section.HOLDERS: "holders' shares and income, from the shares' events",
     Section.RECEIPTS: "collected payments, from vouchers and receipts",

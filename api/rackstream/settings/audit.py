@@ -13,6 +13,7 @@ class AuditSettings(ChainSettings, ArchiveSettings):
     chain.
 
     If no environment variable names a chain, the audit uses the current profile or --profile NAME.
+    Without a profile, name the chain with --rpc-url URL and --deployments FOLDER.
     """
 
     model_config = variables("RACKSTREAM_AUDIT_")

@@ -15,6 +15,7 @@ import httpx
 import pytest
 from ape import chain, networks
 from ape.api import AccountAPI
+from click.testing import CliRunner
 
 from rackstream.audit.__main__ import main
 from rackstream.audit.checks.finding import AuditFinding, Line, Outcome, Place, Section
@@ -25,6 +26,8 @@ from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import ClusterShare
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import AccountState, Block, Log
+from rackstream.cli.profile_services import apply_profile
+from rackstream.cli.root import rackstream
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
 from rackstream.errors import EventsUnavailable, NotFound
@@ -141,6 +144,24 @@ async def test_run__nothing_changed__everything_agrees(scenario, open_share):
     assert result.counts(Section.HOLDERS)[Outcome.AGREES] >= 7
 
 
+@pytest.mark.parametrize("name", ["share", "waterfall"])
+async def test_run__a_contract_lacks_a_unit__names_the_amounts_but_passes_a_surplus(
+    scenario, income_cluster, open_share, name
+):
+    """The share has paid claims, assigned income and a recovered wallet."""
+    stablecoin = scenario.system.stablecoin
+    holder = str({"share": open_share.share, "waterfall": scenario.system.waterfall}[name].address)
+    held = stablecoin.balanceOf(holder)
+
+    add_in_storage(stablecoin, holder, word_ending_in=held, amount=-1)
+    found, line = only_difference(await audited(scenario.system))
+    add_in_storage(stablecoin, holder, word_ending_in=held - 1, amount=2)
+
+    assert line == Line("held", held, held - 1)
+    assert holder in found.remedy
+    assert not (await audited(scenario.system)).of(Outcome.DIFFERS)
+
+
 async def test_run__a_holders_paid_out_income_changed__names_the_holder_and_its_last_transaction(
     scenario, open_share, other_holder
 ):
@@ -228,6 +249,22 @@ def test_main__everything_agrees__says_so_and_lists_what_was_not_checked(run_aud
     assert "reports: no samples were given" in output
     assert "--reporter URL" in output
     assert "transaction 0x" in output
+
+
+def test_audit__only_a_node_is_named__finds_the_chain(run_audit, monkeypatch):
+    # `run_audit` has set the environment, and the command adds to it.
+    monkeypatch.setattr(os, "environ", dict(os.environ))
+    del os.environ["RACKSTREAM_CHAIN_ID"]
+    plain = dict(os.environ)
+    url = plain.pop("RACKSTREAM_RPC_URL")
+
+    assert run_audit(*apply_profile("audit", [])[0]) == 0
+    monkeypatch.setattr(os, "environ", plain)
+    assert run_audit(*apply_profile("audit", ["--rpc-url", url])[0]) == 0
+
+
+def test_audit__no_usable_node__has_status_2():
+    assert CliRunner().invoke(rackstream, ["audit", "--rpc-url", "nowhere"]).exit_code == 2
 
 
 def test_main__reader_stops_early__ends_quietly_with_the_result(run_audit):

@@ -49,6 +49,7 @@ def test_audit__loan_refinanced_called_and_auctioned__recomputes_each_step(marke
     assert values["first price"] == 90 * USD
     assert values["repaid by the sale"] == 10 * 72 * USD
     assert values["deferred"] == loans.owedUsd6(marketplace.lender) > 0
+    assert values["held"] == values["deferred"]
     assert 0 < values["paid out"] < (8_000 - 7_500) * USD
 
     # If the lowering's event is hidden, the audit expects the first price and disagrees.

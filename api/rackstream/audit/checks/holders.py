@@ -12,6 +12,7 @@ from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
+from rackstream.audit.checks.cash import check_cash
 from rackstream.audit.checks.event_stream import EventStream, TimedEvent
 from rackstream.audit.checks.finding import AuditFinding, Line, Outcome, Place, Section, Unit
 from rackstream.chain.contracts import ClusterShare, Contract
@@ -48,6 +49,7 @@ class HolderCheck:
     """Checks the holders of the shares of `clusters` up to block `to`."""
 
     def __init__(self, platform: Platform, clusters: Sequence[ClusterId], to: Block) -> None:
+        self._platform = platform
         self._client = platform.client
         self._clusters = clusters
         self._to = to
@@ -55,7 +57,7 @@ class HolderCheck:
         self._start = platform.block_of("ClusterRegistry")
 
     async def findings(self) -> AsyncIterator[AuditFinding]:
-        """Yield one finding per share contract and per holder. Raises Unavailable or ChainError."""
+        """Yield findings for each share contract and holder. Raises Unavailable or ChainError."""
         shares: dict[Address, _Share] = {}
         for cluster_id in self._clusters:
             cluster = await self._registry.cluster(cluster_id, block=self._to.number)
@@ -70,6 +72,7 @@ class HolderCheck:
             _apply(shares[event.address], event)
         for share in shares.values():
             yield await self._share(share)
+            yield await self._cash(share)
             earners = list(share.places)
             for start in range(0, len(earners), _GROUP):
                 for finding in await self._group(share, earners[start : start + _GROUP]):
@@ -103,6 +106,17 @@ class HolderCheck:
                 ),
                 Line("income", share.funded_usd6, stream.funded_usd6),
             ],
+        )
+
+    async def _cash(self, share: _Share) -> AuditFinding:
+        paid_usd6 = sum(account.claimed_usd6 for account in share.replay.accounts.values())
+        return await check_cash(
+            self._platform,
+            Section.HOLDERS,
+            f"cluster {share.cluster_id}, income that is not paid out yet",
+            holder=share.contract.address,
+            owed_usd6=share.funded_usd6 - paid_usd6,
+            block=self._to.number,
         )
 
     async def _earner(self, share: _Share, earner: Earner) -> AuditFinding:

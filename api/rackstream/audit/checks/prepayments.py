@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import replace
 
+from rackstream.audit.checks.cash import all_clusters, check_cash
 from rackstream.audit.checks.event_stream import EventStream
 from rackstream.audit.checks.finding import AuditFinding, Line, Place, Section
 from rackstream.chain.contracts.prepayments import Prepayments, read_prepaid
@@ -34,10 +35,18 @@ class PrepaymentCheck:
         if not any(prepaid.prepayments for prepaid in books.values()):
             return
         contract = platform.get(Prepayments)
-        owed_usd6 = sum(held.held_usd6 for prepaid in books.values() for held in prepaid.open)
-        balance = await platform.stablecoin.read("balanceOf", contract.address, block=block)
-        lines = [Line.at_least("held", owed_usd6, balance)]
-        yield AuditFinding(Section.WATERFALL, "prepaid revenue", Place(block), lines)
+        owed_usd6 = 0
+        for key in await all_clusters(platform, block):
+            prepaid = books.get(key) or await read_prepaid(platform, key, self._to)
+            owed_usd6 += sum(held.held_usd6 for held in prepaid.open)
+        yield await check_cash(
+            platform,
+            Section.WATERFALL,
+            "prepaid revenue",
+            holder=contract.address,
+            owed_usd6=owed_usd6,
+            block=block,
+        )
 
         received = Counter[tuple[int, int]]()
         start = platform.block_of(contract.ABI)

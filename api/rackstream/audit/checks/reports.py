@@ -189,8 +189,10 @@ class ReportCheck:
                     Section.REPORTS,
                     f"report of {posted.hour}",
                     posted.place,
-                    reason="another contract posted it, so the transaction does not show metrics",
-                    remedy="trace the transaction with a node that supports it",
+                    reason="another contract posted it, as `simulate` does, so the transaction does"
+                    " not show metrics",
+                    remedy="ask the reporters to post directly to the oracle. Simulated hours have"
+                    " no samples, and can never be checked",
                 )
             ]
         figures = {ClusterId(word >> 160): ClusterFigures.unpack(word) for word in call.figures}

@@ -10,6 +10,7 @@ from collections.abc import AsyncIterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
+from rackstream.audit.checks.cash import check_cash
 from rackstream.audit.checks.event_stream import EventStream, TimedEvent
 from rackstream.audit.checks.finding import AuditFinding, Line, Place, Section, Unit
 from rackstream.chain.contracts import ZERO_ADDRESS, Contract
@@ -76,6 +77,7 @@ class ShareLoanCheck:
     """Checks the loans against the shares of `clusters` up to block `to`."""
 
     def __init__(self, platform: Platform, clusters: Sequence[ClusterId], to: Block) -> None:
+        self._platform = platform
         self._client = platform.client
         self._record = platform.deployment.find("ShareLoans")
         self._clusters = set(clusters)
@@ -105,6 +107,15 @@ class ShareLoanCheck:
         for lender, owed in self._deferred.items():
             line = Line("deferred", owed, await contract.read("owedUsd6", lender, block=block))
             yield AuditFinding(Section.SHARE_LOANS, f"lender {lender}", Place(block), [line])
+        if owed_usd6 := self._deferred.total():
+            yield await check_cash(
+                self._platform,
+                Section.SHARE_LOANS,
+                "deferred payments to all lenders",
+                holder=contract.address,
+                owed_usd6=owed_usd6,
+                block=block,
+            )
 
     def _apply(self, event: TimedEvent) -> AuditFinding | None:
         fields = event.event.fields

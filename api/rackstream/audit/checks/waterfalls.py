@@ -12,12 +12,14 @@ from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
+from rackstream.audit.checks.cash import all_clusters, check_cash
 from rackstream.audit.checks.event_stream import EventStream, TimedEvent
 from rackstream.audit.checks.finding import AuditFinding, Line, Place, Section, Unit
 from rackstream.chain.abi import record_of
 from rackstream.chain.contracts import ClusterShare
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block, ClusterSpec, ClusterStatus
+from rackstream.concurrency import map_concurrently
 from rackstream.domain.revenue.waterfall_replay import CostTerms, Distribution, WaterfallReplay
 from rackstream.domain.signing.eip712 import word
 from rackstream.domain.signing.hashing import keccak256
@@ -34,6 +36,8 @@ _WATERFALL_EVENTS: Final = (
     "IncomeDistributed",
     "ReserveDrawn",
 )
+
+_PARALLEL: Final = 8
 
 _SERVICE_DUE: Final = keccak256(b"serviceDueUsd6(uint256)")[:4]
 """The selector of `serviceDueUsd6` in `contracts/revenue/interfaces/ITranche.sol`."""
@@ -70,6 +74,7 @@ class WaterfallCheck:
     """Recomputes every distribution of income for `clusters`, up to block `to`."""
 
     def __init__(self, platform: Platform, clusters: Sequence[ClusterId], to: Block) -> None:
+        self._platform = platform
         self._client = platform.client
         self._clusters = clusters
         self._to = to
@@ -79,7 +84,7 @@ class WaterfallCheck:
         self._start = platform.block_of("ClusterRegistry")
 
     async def findings(self) -> AsyncIterator[AuditFinding]:
-        """One finding for each distribution, then one for each cluster's totals.
+        """One finding for each distribution, then for each cluster's totals, and for the balance.
 
         Raises Unavailable or ChainError.
         """
@@ -110,6 +115,26 @@ class WaterfallCheck:
                         yield finding
         for cluster_id, cluster in found.items():
             yield await self._totals(cluster_id, cluster)
+        if found:
+            yield await self._cash()
+
+    async def _cash(self) -> AuditFinding:
+        block = self._to.number
+
+        async def owed_usd6(cluster_id: ClusterId) -> int:
+            state = await self._waterfall.state(cluster_id, block=block)
+            paid_usd6 = state.operator_paid + state.tranches_paid + state.reserve_drawn
+            return state.received - paid_usd6 - state.holders_streamed
+
+        clusters = await all_clusters(self._platform, block)
+        return await check_cash(
+            self._platform,
+            Section.WATERFALL,
+            "income of all clusters that is not paid out yet",
+            holder=self._waterfall.address,
+            owed_usd6=sum(await map_concurrently(owed_usd6, clusters, _PARALLEL)),
+            block=block,
+        )
 
     async def _cluster(self, cluster_id: ClusterId) -> _Cluster | None:
         """Set up a cluster's replay with all its specifications; None if it never went live."""
