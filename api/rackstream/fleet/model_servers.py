@@ -5,7 +5,7 @@ OpenAI's protocol lists only the models' names. Each server reports the rest in 
 | server | context length | slots |
 |---|---|---|
 | vLLM, `ngram` | `/v1/models`: `max_model_len` | - |
-| SGLang | the same | `/server_info`: `max_running_requests` |
+| SGLang | `/server_info`: `max_req_len` | `/server_info`: `max_running_requests` |
 | TGI | `/info`: `max_total_tokens` | `/info`: `max_concurrent_requests` |
 | llama.cpp | `/props`: `n_ctx` | `/props`: `total_slots` |
 | Ollama | `/api/ps` while the model is loaded, else its `num_ctx` | - |
@@ -281,6 +281,9 @@ async def read_report(ask: Ask, model: str) -> Report | None:
     if tokens := number(card, "max_model_len") or number(base, "max_model_len"):
         if field(card, "owned_by") == "rackstream":
             return Report(Software.VLLM, tokens, kind=Kind.CHAT, reads_images=False)
+        if field(card, "owned_by") == "sglang":
+            # SGLang lists the model's context, but accepts only what its GPUs' cache can hold.
+            tokens = number(await _content(ask, "/server_info"), "max_req_len") or tokens
         return Report(Software.VLLM, tokens)
     info = await _content(ask, "/info")
     if tokens := number(info, "max_total_tokens"):

@@ -181,6 +181,18 @@ async def test_context_tokens__lora_adapter__is_that_of_its_base_model():
         assert info.context_tokens(served) == VLLM_CONTEXT
 
 
+@pytest.mark.parametrize(
+    ("server_info", "context"),
+    [({"/server_info": lambda _: {"max_req_len": 40_000}}, 40_000), ({}, 131_072)],
+    ids=["little memory", "hidden by a proxy"],
+)
+async def test_context_tokens__sglang__is_what_its_memory_holds(server_info, context):
+    card = {"id": "own", "owned_by": "sglang", "max_model_len": 131_072}
+    answers = {"/v1/models": lambda _: {"data": [card]}} | server_info
+    async with refreshed_model_info(answers) as (info, served, _):
+        assert info.context_tokens(served) == context
+
+
 async def test_refresh__llama_cpp__asks_for_properties_without_loading_the_model():
     async with refreshed_model_info(LLAMA_CPP) as (_, _, asked):
         assert ("/props", {"model": "own", "autoload": "false"}) in asked
