@@ -32,6 +32,9 @@ _MAX_ATTEMPTS: Final = 5
 """The most times that a request is sent. If its voucher is too low, the second attempt uses the
 amount that the gateway asked for. That fails only if concurrent requests spend the amount first."""
 
+_MAX_CONCURRENT_ATTEMPTS: Final = 10
+"""The same for a request that competes with others. In a large burst, some lose several times."""
+
 _Flow = Generator[httpx.Request, httpx.Response, None]
 
 
@@ -67,15 +70,18 @@ class _Paying:
             request.headers["accept-encoding"] = ACCEPTED_ENCODING
         voucher: SignedVoucher | None = channel.next()
         attempts = 0
+        max_attempts = _MAX_ATTEMPTS
         while voucher is not None:
             attempts += 1
             request.headers[PAYMENT_SIGNATURE_HEADER] = voucher.header
             answer = yield request
+            if channel.was_raised_after(voucher):
+                max_attempts = _MAX_CONCURRENT_ATTEMPTS
             offers = answer.headers.get(PAYMENT_REQUIRED_HEADER)
             if (
                 answer.status_code != _PAYMENT_REQUIRED
                 or offers is None
-                or attempts == _MAX_ATTEMPTS
+                or attempts == max_attempts
             ):
                 return
             voucher = channel.more(PaymentRequired.from_header(offers), voucher)

@@ -338,13 +338,17 @@ class VoucherChannel:
                     limit=most,
                 )
             wanted = self._with_step(asked)
-            if self._last_raise > sent.cumulative_usd6:
+            if self.was_raised_after(sent):
                 # The latest increase is for other requests that are waiting too.
                 wanted = max(wanted, min(self._last_raise + offer.amount, self._cap))
             lock = self._consent(offer, sent)
             voucher = self._signed(max(wanted, promised + 1), offer, lock)
             self._last_raise = voucher.cumulative_usd6
             return voucher
+
+    def was_raised_after(self, sent: SignedVoucher) -> bool:
+        """Whether another request has needed a higher promise since `sent` was signed."""
+        return self._last_raise > sent.cumulative_usd6
 
     def _require_open(self) -> int:
         assert self._promised is not None, "call open() first"

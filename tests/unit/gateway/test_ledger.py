@@ -26,6 +26,7 @@ PAYER, KEY, OTHER, GATEWAY = (Address("0x" + digit * 40) for digit in "1234")
 NOW = 1_000_000
 LATER = NOW + 10 * EXPIRY_MARGIN_SECONDS
 LOCK_THRESHOLD = 100
+USD = 10**6
 
 
 def channel_of(
@@ -72,10 +73,57 @@ def test_amount_to_hold__no_fixed_cost__leaves_room_for_other_requests(balance, 
     assert channel.amount_to_hold(cost, NOW, needs_voucher=False) == held
 
 
+def test_amount_to_hold__200_requests_at_once__all_fit_the_default_credit():
+    """The model has 131,072 tokens of context, and its output costs $15 per million tokens."""
+    channel = channel_of(Payer(PAYER, balance_usd6=500 * USD, credit_usd6=10 * USD))
+    cost = Cost(least_usd6=1_024 * 15, most_usd6=131_072 * 15, offer_usd6=0, accepted_usd6=0)
+
+    amounts = [channel.hold(cost, NOW, needs_voucher=False).max_usd6 for _ in range(200)]
+
+    assert amounts[0] == cost.most_usd6
+    assert amounts[7] > 10_000 * 15
+    assert amounts[49] > cost.least_usd6
+    assert channel.held_usd6 <= 10 * USD
+
+
+def test_amount_to_hold__another_key_holds_much__a_small_key_keeps_its_quarter():
+    payer = Payer(PAYER, balance_usd6=100_000)
+    hold(channel_of(payer, OTHER, promised=100_000), max_usd6=10_000)
+    cost = Cost(least_usd6=50, most_usd6=900, offer_usd6=900, accepted_usd6=50)
+    assert channel_of(payer, limit=1_000).amount_to_hold(cost, NOW, needs_voucher=False) == 250
+
+
 def test_amount_to_hold__small_voucher__holds_only_the_promised_amount():
     cost = Cost(least_usd6=50, most_usd6=900, offer_usd6=900, accepted_usd6=50)
     promised = channel_of(Payer(PAYER, balance_usd6=10_000), promised=80)
     assert promised.amount_to_hold(cost, NOW, needs_voucher=True) == 80
+
+
+def test_hold__voucher_overtakes_another__leaves_that_requests_amount():
+    cost = Cost(least_usd6=50, most_usd6=900, offer_usd6=900, accepted_usd6=50)
+    channel = channel_of(Payer(PAYER, balance_usd6=10_000), promised=80)
+    channel.hold(cost, NOW, needs_voucher=True)
+    for _ in range(2):
+        with pytest.raises(VoucherTooLow):
+            channel.hold(cost, NOW, needs_voucher=True)
+
+    channel.add_voucher(voucher(80 + 50 + 50 + 30))
+
+    assert channel.hold(cost, NOW, needs_voucher=True).max_usd6 == 50 + 30
+    assert channel.hold(cost, NOW, needs_voucher=True).max_usd6 == 50
+
+
+def test_hold__rejected_requests_never_return__a_single_request_holds_the_whole_voucher():
+    cost = Cost(least_usd6=50, most_usd6=900, offer_usd6=900, accepted_usd6=50)
+    channel = channel_of(Payer(PAYER, balance_usd6=10_000), promised=80)
+    first = channel.hold(cost, NOW, needs_voucher=True)
+    for _ in range(2):
+        with pytest.raises(VoucherTooLow):
+            channel.hold(cost, NOW, needs_voucher=True)
+
+    first.release()
+
+    assert channel.hold(cost, NOW, needs_voucher=True).max_usd6 == 80
 
 
 def test_amount_to_hold__low_lock_threshold__stays_below_it_but_holds_the_minimum():
@@ -121,7 +169,7 @@ def test_hold__credit_used_up__locked_amount_is_still_available():
     payer = Payer(PAYER, balance_usd6=1_000, credit_usd6=70)
     channel = channel_of(payer, promised=1_000, locked=50, locked_until=LATER)
     hold(channel, max_usd6=70 + 50)
-    with pytest.raises(PaymentRefused):
+    with pytest.raises(Busy):
         hold(channel, max_usd6=1)
 
 
@@ -484,6 +532,19 @@ def test_hold__credit_used_by_uncollected_charges__raises_busy():
 
     with pytest.raises(Busy, match="gateway has not collected"):
         hold(channel, max_usd6=10)
+
+
+def test_hold__credit_used_by_running_requests__is_busy_until_they_end():
+    payer = Payer(PAYER, balance_usd6=1_000, credit_usd6=100)
+    running = hold(channel_of(payer, OTHER, promised=2_000), max_usd6=95)
+    channel = channel_of(payer, promised=2_000)
+
+    with pytest.raises(Busy, match="your running requests"):
+        hold(channel, max_usd6=10)
+    with pytest.raises(PaymentRefused, match="lets a payer owe at most"):
+        hold(channel, max_usd6=101)
+    running.release()
+    assert hold(channel, max_usd6=100).max_usd6 == 100
 
 
 def test_hold__charges_would_exceed_the_balance__asks_the_payer_to_add_money():

@@ -50,6 +50,10 @@ _MAX_USED: Final = 4_096
 _ROOM_SHARE: Final = 4
 """Unless its minimum cost is higher, a request reserves at most 1/4 of what can still be spent."""
 
+_CROWDING_POWER: Final = 3
+"""How fast that share shrinks as other requests hold more. A higher power serves more requests at
+once, but allows them shorter answers."""
+
 
 class LockState(StrEnum):
     """The state of a portion of a payer's locked funds.
@@ -134,6 +138,8 @@ class Channel:
     held_by_vouchers_usd6: int = 0
     # Maximum cost of the requests that wait for a lock.
     waiting_usd6: int = 0
+    # Minimum cost of the requests that were sent back for a higher voucher, and have not returned.
+    awaited_usd6: int = 0
     limit_usd6: int = 0
     expires_at: int = 0
     collected_usd6: int = 0
@@ -247,30 +253,53 @@ class Channel:
 
     def room_usd6(self, now: int) -> int:
         """Return how much this channel can still spend, given a high enough voucher."""
+        return min(self._key_room_usd6(), self._funds_usd6(now))
+
+    def _key_room_usd6(self) -> int:
+        return self.limit_usd6 - self.spent_usd6 - self.held_usd6
+
+    def _funds_usd6(self, now: int) -> int:
+        """Return the unused part of this channel's lock, plus the payer's room."""
         outstanding = self.spent_usd6 + self.held_usd6 - self.collected_usd6
         locked_room = max(0, self._counted_lock_usd6(now) - outstanding)
-        return min(
-            self.limit_usd6 - self.spent_usd6 - self.held_usd6,
-            locked_room + self.payer.free_usd6(now),
-        )
+        return locked_room + self.payer.free_usd6(now)
 
     def amount_to_hold(self, cost: Cost, now: int, *, needs_voucher: bool) -> int:
         """Return the amount to reserve for a request. It is at least `cost.least_usd6`.
 
-        More is reserved only if that needs no new voucher or lock, and only up to a quarter of what
-        the payer can still spend. The rest is left for the payer's other requests.
+        More is reserved only if that needs no new voucher or lock, and only up to a share of what
+        the key and the payer can still spend. The rest is left for the payer's other requests.
         """
         if cost.most_usd6 == cost.least_usd6:
             return cost.least_usd6
         used = self.spent_usd6 + self.held_usd6
+        payer_held_usd6 = sum(channel.held_usd6 for channel in self.payer.channels)
         max_usd6 = min(
             cost.most_usd6,
-            self.room_usd6(now) // _ROOM_SHARE,
+            _share_down(self._key_room_usd6(), self.held_usd6),
+            _share_down(self._funds_usd6(now), payer_held_usd6),
             self.payer.lock_above_usd6 - self.uncovered_usd6(now),
         )
         if needs_voucher:
-            max_usd6 = min(max_usd6, self.promised_usd6 - used)
+            # This voucher may have overtaken those of other requests, and includes their amounts.
+            for_others_usd6 = max(0, self.awaited_usd6 - cost.least_usd6)
+            max_usd6 = min(max_usd6, self.promised_usd6 - used - for_others_usd6)
         return max(cost.least_usd6, max_usd6)
+
+    def hold(self, cost: Cost, now: int, *, needs_voucher: bool) -> Hold:
+        """Reserve `amount_to_hold` for a request. Raises the errors of `Hold`."""
+        if not self.held_usd6:
+            # Requests that never return must not shorten later answers.
+            self.awaited_usd6 = 0
+        amount = self.amount_to_hold(cost, now, needs_voucher=needs_voucher)
+        try:
+            hold = Hold(self, amount, now, needs_voucher=needs_voucher)
+        except VoucherTooLow:
+            self.awaited_usd6 += cost.least_usd6
+            raise
+        if needs_voucher:
+            self.awaited_usd6 = max(0, self.awaited_usd6 - cost.least_usd6)
+        return hold
 
     def require_covered(self, max_usd6: int, now: int) -> None:
         """Raise LockNeeded if spending `max_usd6` more would exceed the debt allowed without a
@@ -364,12 +393,12 @@ class Channel:
             " revoked: authorise it on chain, or use another one"
         )
 
-    def waits_for_collection(self, max_usd6: int, now: int) -> bool:
-        """Whether the request would fit the credit limit once the gateway collects what it can."""
-        owed = sum(
-            channel.owed_usd6(now) - channel.stranded_usd6(now) for channel in self.payer.channels
-        )
-        payer = replace(self.payer, credit_usd6=self.payer.credit_usd6 + owed)
+    def waits_for_credit(self, max_usd6: int, now: int) -> bool:
+        """Whether the request lacks only credit that will become free by itself: when the payer's
+        other requests end, and the gateway collects what it can."""
+        stranded_usd6 = sum(channel.stranded_usd6(now) for channel in self.payer.channels)
+        returning_usd6 = self.payer.uncovered_usd6(now) - stranded_usd6
+        payer = replace(self.payer, credit_usd6=self.payer.credit_usd6 + returning_usd6)
         with_more_credit = replace(self, payer=payer)
         return max_usd6 <= with_more_credit.room_usd6(now)
 
@@ -404,6 +433,19 @@ class Channel:
         )
 
 
+def _share_down(room_usd6: int, held_usd6: int) -> int:
+    """Return one request's share of `room_usd6`, while other requests hold `held_usd6`.
+
+    That is a quarter, times (room / (room + held))³. A fixed share would use up any room within
+    about twenty requests.
+    """
+    if room_usd6 <= 0:
+        return 0
+    numerator: int = room_usd6**_CROWDING_POWER
+    denominator: int = (room_usd6 + held_usd6) ** _CROWDING_POWER
+    return room_usd6 * numerator // (_ROOM_SHARE * denominator)
+
+
 def _describe_stranded(payer: Payer, total_usd6: int, now: int) -> str:
     """Name the debt of revoked and expired keys, and say how to pay its largest part. A limit equal
     to a key's spending lets the gateway collect, and leaves a thief nothing to spend."""
@@ -427,7 +469,7 @@ class Hold:
         VoucherTooLow: The voucher does not cover the request.
         LockNeeded: The request needs a higher lock.
         PaymentRefused: The session key is invalid, or the payer cannot pay.
-        Busy: The payer could pay if the gateway had collected its charges.
+        Busy: The payer can pay, but its running requests and charges have used up its credit.
     """
 
     __slots__ = ("_channel", "_needs_voucher", "charged_usd6", "max_usd6")
@@ -441,10 +483,13 @@ class Hold:
             )
         room = channel.room_usd6(now)
         if max_usd6 > room:
-            if channel.waits_for_collection(max_usd6, now):
+            if channel.waits_for_credit(max_usd6, now):
                 raise Busy(
-                    "the gateway has not collected earlier charges yet, and accepts no new ones"
-                    " until it has. Your key and balance are fine: try again later"
+                    "your running requests, and charges that the gateway has not collected yet,"
+                    f" have used up its credit of {exact_dollars(channel.payer.credit_usd6)}. Your"
+                    " key and balance are fine: try again later",
+                    value=max_usd6,
+                    limit=max(room, 0),
                 )
             raise PaymentRefused(
                 "insufficient_funds",

@@ -68,9 +68,7 @@ class VoucherPayment:
 
     def hold(self, cost: Cost) -> None:
         now = self._receipt_writer.clock.now()
-        needs_voucher = self._signer is None
-        amount = self._channel.amount_to_hold(cost, now, needs_voucher=needs_voucher)
-        self._hold = Hold(self._channel, amount, now, needs_voucher=needs_voucher)
+        self._hold = self._channel.hold(cost, now, needs_voucher=self._signer is None)
 
     async def lock(self, needed: LockNeeded) -> bool:
         lock = self._client_lock
