@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import selectors
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Sequence
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field, replace
 from functools import wraps
@@ -14,6 +14,7 @@ from typing import Any, Literal
 
 from rackstream.domain.payments.receipts import Receipt
 from rackstream.gateway.inference.cache_salts import CacheSalts
+from rackstream.gateway.inference.fleet import Choice
 from rackstream.gateway.inference.image_check import ImageCheck
 from rackstream.gateway.inference.model_info import ModelInfo
 from rackstream.gateway.inference.monitors.server_monitor import ServerMonitor
@@ -29,6 +30,19 @@ from tests.support.clock import ManualClock
 from tests.unit.gateway.test_fleet import FIRST, OPERATOR, fleet, served_model
 
 Condition = Literal["working", "killed", "frozen", "engine frozen", "draining", "loading"]
+
+ENDINGS = {
+    "cut": None,
+    "early end": [],
+    "abort": ['{"choices": [{"index": 0, "delta": {}, "finish_reason": "abort"}]}', "[DONE]"],
+    "crash": ['{"error": {"message": "out of memory", "code": 500}}', "[DONE]"],
+    "busy": ['{"error": {"message": "the request was preempted", "code": 503}}', "[DONE]"],
+    "junk": ["<html>"],
+}
+"""How a server can break an answer: its last events, or None if it drops the connection."""
+
+SAFE_TOKENS = 2
+"""A server that breaks answers still finishes those of this length."""
 
 
 class _Clock(selectors.SelectSelector):
@@ -79,6 +93,8 @@ class Server:
     without streaming wait for one of its slots.
 
     `asked` has the customers' requests. `refusal` can answer one of them with a status and a text.
+    `breaks` names one of ENDINGS. With `has_cache`, it counts real prompt tokens and cache hits.
+    An answer runs to its limit, unless the last message is a number: then it has that many tokens.
     """
 
     slots: int = 4
@@ -87,6 +103,11 @@ class Server:
     cached_tokens: int = 0
     is_known: bool = True
     has_counters: bool = False
+    has_tools: bool = True
+    has_tokenizer: bool = True
+    has_cache: bool = False
+    context_tokens: int = 10_000
+    breaks: str | None = None
     model: str = "own"
     refusal: Callable[[dict[str, Any]], tuple[int, str] | None] = lambda _: None
     condition: Condition = "working"
@@ -98,6 +119,7 @@ class Server:
 
     def __post_init__(self) -> None:
         self._engine = asyncio.Semaphore(self.slots)
+        self._prompts = [""]
 
     def become(self, condition: Condition) -> None:
         self.condition = condition
@@ -117,7 +139,7 @@ class Server:
             await self.wait(tokens, needs_engine=True)
 
     async def respond(self, path: str, question: dict[str, Any]) -> _Response:
-        if "seed" in question:
+        if "seed" in question and path != "/tokenize":
             self.asked.append(question)
             if self.condition != "working":
                 self.longest_fed_seconds = max(self.longest_fed_seconds, now() - self.changed_at)
@@ -127,29 +149,69 @@ class Server:
         if self.condition == "loading":
             return _Response(self, 503, ["{}"])
         if path == "/v1/models":
-            card = {"id": self.model, "max_model_len": 10_000 if self.is_known else None}
+            card = {
+                "id": self.model,
+                "max_model_len": self.context_tokens if self.is_known else None,
+            }
             return _Response(self, 200, [json.dumps({"data": [card]})])
         if path == "/metrics" and self.has_counters:
             counter = f'vllm:generation_tokens_total{{engine="0"}} {self.written_tokens:e}'
             return _Response(self, 200, [f"# Tokens\n{counter}\n"])
-        if path == "/tokenize":
-            return _Response(
-                self, 200, [json.dumps({"count": len(str(question["messages"])) // 4})]
-            )
+        if path == "/tokenize" and self.has_tokenizer:
+            return _Response(self, 200, [json.dumps({"count": _prompt_tokens(question)})])
         if path != Endpoint.CHAT or question["model"] != self.model:
             return _Response(self, 404, ["{}"])
-        if refusal := self.refusal(question):
+        if refusal := self.refusal(question) or self._limit(question):
             return _Response(self, refusal[0], [refusal[1]])
+        last = question["messages"][-1]["content"]
         tokens = question.get("max_tokens", 5)
+        if isinstance(last, str) and last.isdigit():
+            tokens = min(int(last), question.get("max_tokens", self.context_tokens))
+        return await self._answer(question, tokens)
+
+    def _limit(self, question: dict[str, Any]) -> tuple[int, str] | None:
+        """Refuse a request that exceeds this server's abilities."""
+        if question.get("tools") and not self.has_tools:
+            return 400, f"{self.model} does not support tools"
+        if _prompt_tokens(question) + question.get("max_tokens", 1) > self.context_tokens:
+            return 400, f"the maximum context length is {self.context_tokens} tokens"
+        return None
+
+    async def _answer(self, question: dict[str, Any], tokens: int) -> _Response:
+        is_broken = self.breaks is not None and tokens > SAFE_TOKENS
+        if is_broken:
+            tokens = SAFE_TOKENS
+        head = {"id": f"cluster {self.cluster_id}"}
         if question.get("stream"):
-            event = json.dumps({"choices": [{"index": 0, "delta": {"content": "word"}}]})
-            events = [f"data: {data}\n\n" for data in [event] * tokens + ["[DONE]"]]
-            return _Response(self, 200, events, is_stream=True)
+            event = json.dumps(head | {"choices": [{"index": 0, "delta": {"content": "word"}}]})
+            ending = ENDINGS[self.breaks] if is_broken else ["[DONE]"]
+            events = [f"data: {data}\n\n" for data in [event] * tokens + (ending or [])]
+            return _Response(self, 200, events, is_stream=True, is_cut=ending is None)
         await self._write(tokens)
-        answer = {"choices": [{"index": 0, "message": {"content": "word" * tokens}}]}
-        details = {"cached_tokens": self.cached_tokens}
-        usage = {"prompt_tokens": 1, "completion_tokens": tokens, "prompt_tokens_details": details}
-        return _Response(self, 200, [json.dumps(answer | {"usage": usage})])
+        if is_broken and self.breaks == "abort":
+            return _Response(self, 200, ENDINGS["abort"][:1])
+        if is_broken:
+            return _Response(self, 200, ['{"choices"'], is_cut=True)
+        answer = head | {"choices": [{"index": 0, "message": {"content": "word" * tokens}}]}
+        return _Response(self, 200, [json.dumps(answer | {"usage": self._usage(question, tokens)})])
+
+    def _usage(self, question: dict[str, Any], tokens: int) -> dict[str, Any]:
+        prompt_tokens = 1
+        cached_tokens = self.cached_tokens
+        if self.has_cache:
+            prompt = "".join(message["content"] for message in question["messages"])
+            prompt_tokens = len(prompt) // 4
+            cached_tokens = max(len(old) for old in self._prompts if prompt.startswith(old)) // 4
+            self._prompts.append(prompt)
+        return {
+            "prompt_tokens": prompt_tokens,
+            "completion_tokens": tokens,
+            "prompt_tokens_details": {"cached_tokens": cached_tokens},
+        }
+
+
+def _prompt_tokens(question: dict[str, Any]) -> int:
+    return len(str(question["messages"])) // 4
 
 
 @dataclass
@@ -158,10 +220,11 @@ class _Response(AbstractContextManager["_Response"]):
     status: int
     parts: list[str]
     is_stream: bool = False
+    is_cut: bool = False
 
     @property
     def is_read(self) -> bool:
-        return not self.parts
+        return not (self.parts or self.is_cut)
 
     def header(self, _: bytes) -> None:
         return None
@@ -171,6 +234,8 @@ class _Response(AbstractContextManager["_Response"]):
     async def read(self) -> bytes:
         if self.is_stream:
             await self.server.wait(1, needs_engine=True)
+        if self.is_cut and not self.parts:
+            raise ServerDisconnected
         return self.parts.pop(0).encode() if self.parts else b""
 
     def close(self) -> None:
@@ -259,7 +324,11 @@ class SimulatedGateway:
         return gateway
 
     def ask(
-        self, payment: Payment | None = None, endpoint: Endpoint = Endpoint.CHAT, **fields: object
+        self,
+        payment: Payment | None = None,
+        endpoint: Endpoint = Endpoint.CHAT,
+        regions: Sequence[str] = (),
+        **fields: object,
     ) -> asyncio.Task[bytes]:
         """Send a request. The task returns what the customer received."""
         messages = [{"role": "user", "content": "Hello"}]
@@ -267,13 +336,18 @@ class SimulatedGateway:
         request = InferenceRequest.parse(
             endpoint, json.dumps(body).encode(), self.serving.reads_images
         )
-        return asyncio.create_task(self.serve(request, payment or Payment()))
+        return asyncio.create_task(self.serve(request, payment or Payment(), regions))
 
-    async def serve(self, request: InferenceRequest, payment: Any) -> bytes:
-        choices = self.serving.choices(request, ())
+    async def serve(
+        self, request: InferenceRequest, payment: Any, regions: Sequence[str] = ()
+    ) -> bytes:
+        choices = self.serving.choices(request, regions)
         request = await self.serving.prepared(request, choices)
         # Checking the payment lets other requests overtake this one.
         await asyncio.sleep(0)
+        return await self.answer(request, choices, payment)
+
+    async def answer(self, request: InferenceRequest, choices: list[Choice], payment: Any) -> bytes:
         answer = await self.serving.serve(request, choices, payment, asyncio.Event().wait)
         if isinstance(answer, WholeAnswer):
             return answer.body

@@ -47,6 +47,45 @@ async def test_serve__low_cached_price__counts_only_after_this_payers_hits(cache
     assert await cluster_for(gateway, "noah", words=1_000) == 2
 
 
+async def conversation(gateway, topic="a"):
+    """Hold a conversation of eight turns. Return the number of each turn's cluster."""
+    messages = [{"role": "user", "content": f"{topic}bc " * 1_000}]
+    payment = Payment()
+    for _ in range(8):
+        await gateway.ask(payment, messages=messages)
+        payment.held_usd6 = USD
+        messages += [{"role": "assistant", "content": "word"}, {"role": "user", "content": "and?"}]
+    return "".join(str(receipt.cluster_id) for receipt in payment.charges)
+
+
+@pytest.mark.parametrize(
+    ("prompt", "has_cache", "clusters"),
+    [
+        pytest.param(0.6, True, "12222222", id="cheaper with its cache"),
+        pytest.param(1.0, True, "12222222", id="much dearer without its cache"),
+        pytest.param(1.0, False, "12211111", id="never grants its cached price"),
+        pytest.param(2.0, True, "11111111", id="too dear to try"),
+    ],
+)
+@simulated
+async def test_serve__conversation__tries_a_cluster_whose_cached_price_is_lower(
+    prompt, has_cache, clusters
+):
+    caching = server(2, prompt, 2, cached_input=60_000, has_cache=has_cache)
+    gateway = await SimulatedGateway.start(server(1, 0.55, 2), caching)
+
+    assert await conversation(gateway) == clusters
+    assert await conversation(gateway, topic="x") == clusters[-1] * 8
+
+
+@simulated
+async def test_serve__conversation_at_equal_prices__never_moves():
+    servers = [server(number, 1, 4, cached_input=USD // 10, has_cache=True) for number in (1, 2, 3)]
+    gateway = await SimulatedGateway.start(*servers)
+
+    assert await conversation(gateway) == "11111111"
+
+
 @pytest.mark.parametrize(
     ("limit", "clusters"), [({}, [1, 2]), ({"prompt": 1}, [1, 1]), ({"completion": "4.0"}, [1, 1])]
 )

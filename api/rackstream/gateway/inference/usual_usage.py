@@ -2,6 +2,14 @@
 
 Each payer has its own averages, so no customer can steer another's requests. They are kept in
 memory: one process serves all of a payer's requests, and a few answers rebuild them.
+
+A cluster's cached price needs a trial, or a cluster that is cheap only with its cache would never
+be found:
+
+1. When a payer first continues a conversation, each cluster with a cached price is presumed to
+   have half of the prompt cached. This happens once for each cluster.
+2. The cluster's next answer cannot lower that figure, because it only fills the cache.
+3. From then on, the figure follows the hits that the cluster bills.
 """
 
 from __future__ import annotations
@@ -18,6 +26,10 @@ from rackstream.types import BPS, Address, ClusterId
 FIRST_ANSWER_TOKENS: Final = 256
 """The expected length of an answer for an unknown payer."""
 
+PRESUMED_HIT_BPS: Final = 5_000
+"""With this figure, a cluster on trial costs at most twice the usual input price, even if it never
+grants its cached price."""
+
 MAX_HABITS: Final = 50_000
 _SMOOTHING: Final = 4
 """An answer moves an average by one in this many parts of the difference."""
@@ -26,10 +38,31 @@ _SMOOTHING: Final = 4
 @dataclass(slots=True)
 class _Habit:
     """One payer's averages for one model. `cached_bps` is the share of the input that each cluster
-    has billed at its cached price."""
+    has billed at its cached price. `tried` has the clusters whose trial has begun, and `warming`
+    those of them that have not answered since."""
 
     output_tokens: int
     cached_bps: dict[ClusterId, int] = field(default_factory=dict)
+    tried: frozenset[ClusterId] = frozenset()
+    warming: frozenset[ClusterId] = frozenset()
+
+    def begin_trials(self, choices: list[Choice]) -> set[ClusterId]:
+        """Presume cache hits at the untried clusters that have a cached price, and return them."""
+        quotes = (choice.served.quote for choice in choices)
+        untried = {quote.cluster_id for quote in quotes if quote.cached_input is not None}
+        untried -= self.tried
+        for cluster_id in untried:
+            self.cached_bps[cluster_id] = max(self.cached_bps.get(cluster_id, 0), PRESUMED_HIT_BPS)
+        self.tried |= untried
+        self.warming |= untried
+        return untried
+
+    def record_hits(self, cluster_id: ClusterId, hit_bps: int) -> None:
+        before = self.cached_bps.get(cluster_id, 0)
+        if cluster_id in self.warming:
+            self.warming -= {cluster_id}
+            hit_bps = max(hit_bps, before)
+        self.cached_bps[cluster_id] = _averaged(before, hit_bps)
 
 
 class UsualUsage:
@@ -44,9 +77,7 @@ class UsualUsage:
         habit = self._habits.pop(key, None) or _Habit(tokens)
         habit.output_tokens = _averaged(habit.output_tokens, tokens)
         if served.quote.cached_input is not None and billed.input:
-            before = habit.cached_bps.get(served.cluster_id, 0)
-            hit_bps = billed.cached * BPS // billed.input
-            habit.cached_bps[served.cluster_id] = _averaged(before, hit_bps)
+            habit.record_hits(served.cluster_id, billed.cached * BPS // billed.input)
         self._habits[key] = habit
         if len(self._habits) > MAX_HABITS:
             self._habits.popitem(last=False)
@@ -63,9 +94,11 @@ class UsualUsage:
         habit = self._habits.get((payer, request.model)) or _Habit(FIRST_ANSWER_TOKENS)
         usage = request.expected_usage(habit.output_tokens)
         hits = habit.cached_bps
-        if continued_at is not None and hits.get(continued_at):
-            # The other clusters have not cached this conversation.
-            hits = {continued_at: hits[continued_at]}
+        if continued_at is not None:
+            on_trial = habit.begin_trials(choices)
+            if hits.get(continued_at):
+                # The other clusters have not cached this conversation.
+                hits = {cluster_id: hits[cluster_id] for cluster_id in (continued_at, *on_trial)}
         repriced = []
         for choice in choices:
             price = choice.price
