@@ -31,7 +31,7 @@ class Metrics(SendingMetrics):
         )
         self.failed_over = self._counter(
             "rackstream_gateway_upstream_failures_total",
-            "Failed requests to model servers. The gateway then tries the next server.",
+            "Failed requests to model servers, including streams that they broke off.",
             "cluster",
         )
         self._refused = self._counter(

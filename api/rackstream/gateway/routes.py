@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from contextlib import suppress
 from typing import Annotated, Any, Final
 from urllib.parse import quote
@@ -267,6 +268,8 @@ def _served_json(gateway: Gateway, served: ServedModel, load_bps: int) -> dict[s
     price = served.quote.price_at(load_bps)
     weights = gateway.model_info.weights(served)
     health = gateway.fleet.health.get(served.cluster_id)
+    is_unreliable = health is not None and health.is_live and not health.is_reliable
+    has_failed = served.upstream.has_recently_failed(asyncio.get_running_loop().time())
     return {
         "clusterId": served.cluster_id,
         "inputPrice": price.input,
@@ -277,7 +280,7 @@ def _served_json(gateway: Gateway, served: ServedModel, load_bps: int) -> dict[s
         "isLive": health is not None and health.is_live,
         "region": None if health is None else health.region,
         "isHealthy": served.problem is None and served.upstream.state is ServerState.UP,
-        "isDemoted": health is not None and health.is_live and not health.is_reliable,
+        "isDemoted": is_unreliable or has_failed,
         "isLeased": served.upstream.is_leased,
         "quote": served.signed.to_json(),
         "reportedWeights": None if weights is None else weights.to_json(),

@@ -309,6 +309,16 @@ async def test_cors__any_error__page_can_read_the_payment_and_retry_headers(gate
         assert {"payment-response", "receipt-id", "x-should-retry"} <= set(readable)
 
 
+async def test_models__server_has_just_failed__is_demoted(gateway):
+    (served,) = gateway.fleet.models["m"]
+    served.upstream.failed(asyncio.get_running_loop().time() + 3_600)
+
+    async with http(application(gateway)) as client:
+        models = (await client.get("http://gateway/v1/models")).json()["data"]
+
+    assert [model["clusters"][0]["isDemoted"] for model in models] == [True, False]
+
+
 async def test_cors__page_of_another_origin__cannot_read_anything(gateway):
     async with browser(gateway, "https://other.example") as client:
         answer = await client.get("/v1/models")

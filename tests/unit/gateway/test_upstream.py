@@ -10,7 +10,12 @@ from aiohttp import web
 from aiohttp.test_utils import TestServer
 
 from rackstream.errors import UpstreamUnavailable
-from rackstream.gateway.inference.upstream import Upstream, UpstreamAnswered, Upstreams
+from rackstream.gateway.inference.upstream import (
+    ANSWERS_TO_RECOVER,
+    Upstream,
+    UpstreamAnswered,
+    Upstreams,
+)
 
 
 @asynccontextmanager
@@ -95,3 +100,16 @@ def test_failed__thousands_of_times__pauses_for_at_most_a_minute():
         pauses.append(server.unavailable_until - now)
 
     assert pauses == [2, 4, 8, 16, 32] + [60] * 1_995
+
+
+def test_finished__answers_between_failures__forgive_only_a_long_run():
+    server = Upstream("http://server", slots=1)
+    for failures in (1, 2):
+        server.failed(server.unavailable_until)
+        for _ in range(ANSWERS_TO_RECOVER - 1):
+            server.finished()
+        assert server.failures == failures
+
+    server.finished()
+
+    assert server.failures == 0

@@ -52,6 +52,11 @@ _FULL_CONTEXT: Final = re.compile(
     re.IGNORECASE,
 )
 
+# Ollama if the model's template has no tools; vLLM and llama.cpp if started without these flags.
+_NO_TOOLS: Final = re.compile(
+    r"does not support tools|requires --(enable-auto-tool-choice|tool-call-parser|jinja)"
+)
+
 _NOT_IMPLEMENTED: Final = 501
 _MAX_MESSAGE_CHARS: Final = 2_000
 
@@ -201,6 +206,11 @@ def context_error(reason: str, details: Mapping[str, Any] | None = None) -> Requ
     message = f"prompt is too long: {reason}"
     error = {**(details or {}), **openai_error(400, CONTEXT_EXCEEDED, message)}
     return RequestError(400, message, to_json({"error": error}), CONTEXT_EXCEEDED)
+
+
+def lacks_tools(message: str) -> bool:
+    """Whether a model server's error says that it cannot call any tools."""
+    return _NO_TOOLS.search(message) is not None
 
 
 def suspected_error(status: int, body: bytes) -> RequestError | None:

@@ -41,6 +41,19 @@ async def with_counted_input(
     return request if counted is None else replace(request, counted_input=counted)
 
 
+async def sized_for(
+    info: ModelInfo, request: InferenceRequest, choice: Choice, *, asked: Choice
+) -> InferenceRequest:
+    """Have the server that gets a request count its prompt, if the server that was `asked` did not.
+
+    Only a count lets the gateway lower `max_tokens` to fit this server's context. Raises
+    UpstreamAnswered if a chat is too long for it.
+    """
+    if request.counted_input is not None or choice is asked:
+        return request
+    return await with_counted_input(info, request, [choice])
+
+
 async def estimated_input(info: ModelInfo, request: InferenceRequest, served: ServedModel) -> int:
     """Return the server's count of the text, or else an estimate, plus the images' usual tokens."""
     text = request.without_images()

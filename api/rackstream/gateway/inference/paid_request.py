@@ -1,8 +1,8 @@
 """Serves one paid request, from reserving its cost to issuing its receipt.
 
 1. Enough money is reserved to pay the most expensive server that might get the request.
-2. The servers are tried in the router's order until one begins a successful answer. Until then
-   nothing is charged. If all servers are full, the request waits for a slot (`slots`).
+2. The servers are tried in the router's order until one begins a successful answer (`candidates`).
+   Until then nothing is charged. If all servers are full, the request waits for a slot (`slots`).
 3. For a non-streamed answer, the tokens are counted, the payment is settled if it needs that, and
    the charge is recorded. Only then is the answer sent.
 4. A stream is charged while it is sent (`streamed_answer`).
@@ -23,7 +23,7 @@ import structlog
 from rackstream.clock import Clock
 from rackstream.domain.payments.prices import Price
 from rackstream.domain.payments.receipts import Receipt
-from rackstream.errors import Malformed, UpstreamFault, UpstreamUnavailable
+from rackstream.errors import Malformed, RackstreamError, UpstreamFault, UpstreamUnavailable
 from rackstream.fleet.model_servers import (
     Kind,
     Software,
@@ -38,20 +38,21 @@ from rackstream.gateway.inference import ollama
 from rackstream.gateway.inference.answer_length import AnswerLength
 from rackstream.gateway.inference.answers import CONTEXT_EXCEEDED, parse_answer, require_dimensions
 from rackstream.gateway.inference.cache_salts import CacheSalts
+from rackstream.gateway.inference.candidates import Candidates
 from rackstream.gateway.inference.connection import WhileConnected
 from rackstream.gateway.inference.fleet import Choice, Fleet, ServedModel
 from rackstream.gateway.inference.image_check import ImageCheck, blames_image
-from rackstream.gateway.inference.input_count import estimated_input, with_counted_input
+from rackstream.gateway.inference.input_count import estimated_input, sized_for, with_counted_input
 from rackstream.gateway.inference.max_price import within
 from rackstream.gateway.inference.metering import Meter
 from rackstream.gateway.inference.model_info import ModelInfo
 from rackstream.gateway.inference.request import VLLM_RERANK_FIELDS, Endpoint, InferenceRequest
 from rackstream.gateway.inference.request_fields import CACHE_SALT
 from rackstream.gateway.inference.router import Checksums, Router, checksums_of
-from rackstream.gateway.inference.slots import Slots
+from rackstream.gateway.inference.slots import Slots, usable
 from rackstream.gateway.inference.streamed_answer import StreamedAnswer, charged
 from rackstream.gateway.inference.upstream import (
-    ServerState,
+    AnswerTooLarge,
     Upstream,
     UpstreamAnswered,
     UpstreamRefused,
@@ -218,28 +219,25 @@ class PaidInference:
         salt = self.salts.of(payment.payer, request.client_salt)
         checksums = checksums_of(request, salt) if len(choices) > 1 else None
         choices = self._for_payer(payment.payer, request, choices, checksums)
-        untried = self._candidates(request, choices, payment)
-        busy: list[Upstream] = []
-
-        def is_movable() -> bool:
-            return any(server.takes_requests for server in untried)
-
-        while any(server.state is not ServerState.DOWN for server in untried):
-            chosen = self.router.choose(untried.values(), checksums)
-            # If no server has a free slot, wait for any of them.
-            acceptable = [chosen] if chosen else list(untried)
-            server = await self.slots.take(acceptable, payment.payer)
-            self.router.remember(server, checksums)
-            choice = untried.pop(server)
-            model = choice.served.upstream_model
+        payable = [
+            choice for choice in choices if payment.cluster_id in (None, choice.served.cluster_id)
+        ]
+        candidates = Candidates(self.model_info, request, payable)
+        while candidates.has_more():
+            server = await self._take_slot(request, candidates, payment.payer, checksums)
+            choice = candidates.take(server)
+            served = choice.served
+            model = served.upstream_model
             server.streams += request.is_stream
             begun = None
             try:
+                sized = await sized_for(self.model_info, request, choice, asked=choices[0])
                 begun = await self._begin_at(
-                    request, choice, payment, salt=salt, is_movable=is_movable
+                    sized, choice, payment, salt=salt, is_movable=candidates.is_movable
                 )
                 if isinstance(begun, WholeAnswer):
                     server.clear(model)
+                    server.finished()
                 return begun
             except asyncio.CancelledError:
                 if is_too_late():
@@ -247,26 +245,64 @@ class PaidInference:
                     server.failed(asyncio.get_running_loop().time())
                     server.suspect(model)
                 raise
-            except (UpstreamAnswered, UpstreamFault):
+            except UpstreamAnswered as error:
                 server.suspect(model)
+                candidates.rejected(served, error)
+            except UpstreamFault as error:
+                server.suspect(model)
+                self._judge(served, error)
                 raise
+            except UpstreamRefused as error:
+                # `Upstreams.post` has recorded the refusal, which may be no failure.
+                server.suspect(model)
+                if error.is_not_found:
+                    self._require_kind(request, choices)
+                candidates.failed(served, is_busy=error.is_busy)
+                self._report_failure(served, error)
             except UpstreamUnavailable as error:
                 server.suspect(model)
-                refusal = error if isinstance(error, UpstreamRefused) else None
-                if refusal and refusal.is_busy:
-                    busy.append(server)
-                elif refusal and refusal.is_not_found:
-                    self._require_kind(request, choices)
-                self.metrics.failed_over.labels(str(choice.served.cluster_id)).inc()
-                _log.warning("upstream failed", upstream=server.host, reason=error.message)
+                candidates.failed(served)
+                self._judge(served, error)
             finally:
                 if not isinstance(begun, StreamedAnswer):
                     server.streams -= request.is_stream
                     self.slots.release(server)
-        if busy:
-            self.slots.reject_if_configured(busy)
+        if candidates.busy:
+            self.slots.reject_if_configured(candidates.busy)
         # The log has the servers and the reasons.
         raise UpstreamUnavailable(f"no server for {request.model!r} could answer; try again later")
+
+    async def _take_slot(
+        self,
+        request: InferenceRequest,
+        candidates: Candidates,
+        payer: Address,
+        prompt: Checksums | None,
+    ) -> Upstream:
+        """Take a slot of the router's choice. If no server has a free one, wait for any of them."""
+        untried = candidates.untried
+        servers = list(untried)
+        choices = [untried[server] for server in usable(servers, is_stream=request.is_stream)]
+        chosen = self.router.choose(choices, prompt)
+        acceptable = [chosen] if chosen else servers
+        server = await self.slots.take(acceptable, payer, is_stream=request.is_stream)
+        self.router.remember(server, prompt)
+        return server
+
+    def _judge(self, served: ServedModel, error: BaseException | None) -> None:
+        """Record how an answer ended. `error` is None if the server finished it. An error that the
+        request caused counts neither for the server nor against it."""
+        if error is None:
+            served.upstream.finished()
+        elif isinstance(error, AnswerTooLarge):
+            return
+        elif isinstance(error, UpstreamUnavailable | UpstreamFault):
+            served.upstream.failed(asyncio.get_running_loop().time())
+            self._report_failure(served, error)
+
+    def _report_failure(self, served: ServedModel, error: RackstreamError) -> None:
+        self.metrics.failed_over.labels(str(served.cluster_id)).inc()
+        _log.warning("upstream failed", upstream=served.upstream.host, reason=error.message)
 
     def _for_payer(
         self,
@@ -281,24 +317,6 @@ class PaidInference:
         server = next(self.router.earlier_servers(prompt), None)
         served = self.fleet.by_server.get(server) if server else None
         return self.usual.repriced(payer, request, choices, served.cluster_id if served else None)
-
-    def _candidates(
-        self, request: InferenceRequest, choices: list[Choice], payment: RequestPayment
-    ) -> dict[Upstream, Choice]:
-        """Select the servers that the payment can pay. Drop those whose context is known to be too
-        small for the prompt, unless none would remain."""
-        if payment.cluster_id is not None:
-            choices = [
-                choice for choice in choices if choice.served.cluster_id == payment.cluster_id
-            ]
-        if tokens := request.counted_input:
-            fitting = []
-            for choice in choices:
-                context_tokens = self.model_info.context_tokens(choice.served)
-                if not context_tokens or tokens <= context_tokens:
-                    fitting.append(choice)
-            choices = fitting or choices
-        return {choice.served.upstream: choice for choice in choices}
 
     def _require_kind(self, request: InferenceRequest, choices: list[Choice]) -> None:
         """Raise Malformed if the model is known to be of the wrong kind for the request.
@@ -361,6 +379,7 @@ class PaidInference:
                     clock=self.clock,
                     cached_price=served.quote.cached_input,
                     count_input=partial(self.model_info.count_paid_input, served, request),
+                    judge=partial(self._judge, served),
                     free_slot=partial(self._end_stream, payment.payer, request, served, meter),
                 )
         except BaseException:
@@ -434,8 +453,10 @@ class PaidInference:
     ) -> tuple[UpstreamResponse, bytes]:
         """Like `_post`, but retry without the salt, limit or images that the server rejects."""
         paid_limit = limit
-        # The size of images is only estimated, so the limit may not fit beside them.
-        can_drop_limit = request.has_images and self._enforced_context(served) is not None
+        # The limit may not fit beside a prompt whose size is only estimated. Without a limit, a
+        # plain completion would stop after 16 tokens.
+        is_chat = request.endpoint is Endpoint.CHAT
+        can_drop_limit = is_chat and self._enforced_context(served) is not None
         while True:
             try:
                 return await self._post(request, served, limit=limit, salt=salt)

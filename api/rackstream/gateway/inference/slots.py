@@ -3,6 +3,9 @@
 Payers take turns. So even a payer with many requests delays another payer's request by at most one
 turn. If the queue is full, the newest request of the payer with the most queued requests is
 dropped.
+
+A stream cannot move once it has begun. So it waits for a busy server rather than take the free slot
+of one that has just failed.
 """
 
 from __future__ import annotations
@@ -22,7 +25,11 @@ class _Waiter:
     """A queued request. `slot` resolves to a server, or to None if the request is dropped."""
 
     servers: Sequence[Upstream]
+    is_stream: bool
     slot: asyncio.Future[Upstream | None]
+
+    def accepts(self, server: Upstream) -> bool:
+        return server in self.servers and server in usable(self.servers, is_stream=self.is_stream)
 
 
 class Slots:
@@ -37,13 +44,15 @@ class Slots:
         self._queues: dict[Address, deque[_Waiter]] = {}
         self.waiting = 0
 
-    async def take(self, servers: Sequence[Upstream], payer: Address) -> Upstream:
+    async def take(
+        self, servers: Sequence[Upstream], payer: Address, *, is_stream: bool = False
+    ) -> Upstream:
         """Take the first free slot of `servers`, or wait for one. Call `release` afterwards.
 
         Raises UpstreamUnavailable if the queue is full, if no slot becomes free in time, or if all
         servers are down. Raises Overloaded instead of waiting, if requests are rejected.
         """
-        for server in servers:
+        for server in usable(servers, is_stream=is_stream):
             if server.has_room:
                 server.in_flight += 1
                 return server
@@ -51,7 +60,7 @@ class Slots:
             raise _unavailable(servers)
         self.reject_if_configured(servers)
         self._make_room(payer)
-        waiter = _Waiter(servers, asyncio.get_running_loop().create_future())
+        waiter = _Waiter(servers, is_stream, asyncio.get_running_loop().create_future())
         self._queues.setdefault(payer, deque()).append(waiter)
         self.waiting += 1
         try:
@@ -114,7 +123,7 @@ class Slots:
     def _next(self, server: Upstream) -> tuple[Address, _Waiter] | None:
         for payer, queue in self._queues.items():
             for waiter in queue:
-                if server in waiter.servers:
+                if waiter.accepts(server):
                     return payer, waiter
         return None
 
@@ -135,6 +144,16 @@ class Slots:
             del self._queues[payer]
         self.waiting -= 1
         waiter.slot.set_result(server)
+
+
+def usable(servers: Sequence[Upstream], *, is_stream: bool) -> Sequence[Upstream]:
+    """Select the servers that a request may be sent to now. A stream avoids those that have just
+    failed, unless no other takes requests."""
+    if not is_stream:
+        return servers
+    now = asyncio.get_running_loop().time()
+    working = (server for server in servers if server.takes_requests)
+    return [server for server in working if not server.has_recently_failed(now)] or servers
 
 
 def _are_down(servers: Sequence[Upstream]) -> bool:

@@ -21,7 +21,7 @@ from rackstream.gateway.billing.request_payment import RequestPayment
 from rackstream.gateway.inference.answer_format import AnswerFormat
 from rackstream.gateway.inference.answers import Usage, parse_answer
 from rackstream.gateway.inference.metering import Meter
-from rackstream.gateway.inference.upstream import UpstreamResponse
+from rackstream.gateway.inference.upstream import UpstreamResponse, require_no_error
 from rackstream.gateway.metrics import Metrics
 from rackstream.types import Digest
 
@@ -33,7 +33,9 @@ class StreamedAnswer:
     """Relays a streamed answer, and charges for it while sending. Always call `close`.
 
     `count_input` asks the model server for the number of input tokens. It is used if the client
-    disconnects before the stream has reported that number. `close` calls `free_slot`.
+    disconnects before the stream has reported that number. `judge` gets the error that ended the
+    stream, or None if it is whole; it is not called if the client leaves first. `close` calls
+    `free_slot`.
     """
 
     def __init__(
@@ -48,10 +50,12 @@ class StreamedAnswer:
         *,
         cached_price: int | None = None,
         count_input: Callable[[], Awaitable[int | None]] | None = None,
+        judge: Callable[[BaseException | None], None] = lambda _: None,
         free_slot: Callable[[], None] = lambda: None,
     ) -> None:
         self._cached_price = cached_price
         self._count_input = count_input
+        self._judge = judge
         self._free_slot = free_slot
         self._uncharged = receipt
         self._answer = answer
@@ -87,6 +91,8 @@ class StreamedAnswer:
                     # The client gets the error as the last event. Earlier output stays charged.
                     if error is None:
                         error = self._failure(reading)
+                    # Judged before the client hears of it, so that its retry goes elsewhere.
+                    self._judge(error)
                     self._is_whole = error is None
                     usage = self._meter.total()
                     if error is None:
@@ -123,7 +129,7 @@ class StreamedAnswer:
 
     def _event(self, data: bytes) -> bytes:
         event = parse_answer(data)
-        self._answer.require_no_error(event, data)
+        require_no_error(event, data)
         self._meter.take_event(event)
         return self._format.event(event, data)
 

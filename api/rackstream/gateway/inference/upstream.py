@@ -1,8 +1,8 @@
 """HTTP client for inference servers with OpenAI's protocol.
 
 `UpstreamUnavailable` means that another server may succeed: this one cannot be reached, hangs,
-fails, is busy, or does not have the model. `UpstreamAnswered` means that the request itself is
-invalid, so no other server is tried.
+fails, is busy, or does not have the model. `UpstreamAnswered` means that the server rejects the
+request itself; `candidates` decides whether another one may accept it.
 
 A 500 is ambiguous, because llama.cpp and Ollama also use it for invalid requests. So the gateway
 sends a request that is known to be valid, and then repeats the original request. If the valid one
@@ -70,6 +70,10 @@ _MIN_RETRY_SECONDS: Final = 2.0
 _MAX_RETRY_SECONDS: Final = 60.0
 _MAX_DOUBLINGS: Final = 5
 
+ANSWERS_TO_RECOVER: Final = 20
+"""A server's failures are forgotten once it has finished this many answers in a row. One is not
+enough, because a server that breaks every long answer still finishes the short ones."""
+
 
 class ServerState(StrEnum):
     """Only a server that is up gets new requests. Requests may queue for a stalled server."""
@@ -101,6 +105,10 @@ class UpstreamAnswered(RackstreamError):
         self.body = error.body
 
 
+class AnswerTooLarge(UpstreamFault):
+    """The request asked for more than the gateway can hold. The server is not at fault."""
+
+
 class UpstreamRefused(UpstreamUnavailable):
     """A model server's error response. `suspected` is set if the request may have caused it."""
 
@@ -121,6 +129,7 @@ class Upstream:
     estimates the network latency: it is the fastest response time of a query without inference.
     `last_turn` orders the servers by when they last got a request. `streams` is the streamed part
     of `in_flight`, and `timeouts` counts the requests given up since its last progress.
+    `finished_in_a_row` counts its answers since its last failure.
 
     `suspects` counts the failed probes of each model in doubt, and `unhealthy` has the problem of
     each model that is out of rotation (`model_monitor`). Both use the server's names.
@@ -140,6 +149,7 @@ class Upstream:
     last_turn: int = 0
     round_trip_ms: int | None = None
     failures: int = 0
+    finished_in_a_row: int = 0
     unavailable_until: float = 0.0
     active_at: float = 0.0
     state: ServerState = ServerState.UP
@@ -172,10 +182,17 @@ class Upstream:
 
     def failed(self, now: float) -> None:
         """Avoid the server for a growing time. Requests that fail together count as one."""
+        self.finished_in_a_row = 0
         if not self.has_recently_failed(now):
             pause = _MIN_RETRY_SECONDS * 2 ** min(self.failures, _MAX_DOUBLINGS)
             self.unavailable_until = now + min(pause, _MAX_RETRY_SECONDS)
             self.failures += 1
+
+    def finished(self) -> None:
+        """Record that the server has answered a request to its end."""
+        self.finished_in_a_row += 1
+        if self.failures and self.finished_in_a_row >= ANSWERS_TO_RECOVER:
+            self.forget_failures()
 
     def refused(self, status: int, now: float) -> None:
         """Avoid the server after an error response: briefly if it is busy, and for a growing time
@@ -222,7 +239,10 @@ class Upstream:
 
 
 class UpstreamResponse:
-    """A model server's successful response, whose body is not read yet. Always call `close`."""
+    """A model server's successful response, whose body is not read yet. Always call `close`.
+
+    The reader records the outcome, with `Upstream.finished` or `Upstream.failed`.
+    """
 
     def __init__(self, upstream: Upstream, response: Response) -> None:
         self._upstream = upstream
@@ -240,11 +260,11 @@ class UpstreamResponse:
         try:
             return await self._response.read_all(MAX_ANSWER_BYTES)
         except BodyTooLarge:
-            raise UpstreamFault(
+            raise AnswerTooLarge(
                 f"the model server's answer is larger than {MAX_ANSWER_BYTES} bytes"
             ) from None
         except (TimeoutError, ConnectionError) as error:
-            raise self._broken("answer", error) from None
+            raise _broken("answer", error) from None
 
     async def begin_stream(self, idle_seconds: float) -> None:
         """Wait for the stream's first event. `idle_seconds` is the timeout between later events.
@@ -255,11 +275,9 @@ class UpstreamResponse:
         self._next_events = self._read_events()
         self._first_event = await anext(self._next_events, None)
         if self._first_event is None:
-            raise self._broken("stream", EOFError())
+            raise _broken("stream", EOFError())
         if self._first_event != _DONE:
-            status = event_error(parse_answer(self._first_event))
-            if status is not None:
-                raise _refusal(status, self._first_event)
+            require_no_error(parse_answer(self._first_event), self._first_event)
         self._patience_seconds = idle_seconds
 
     async def events(self) -> AsyncIterator[bytes]:
@@ -297,22 +315,7 @@ class UpstreamResponse:
                         if data == _DONE:
                             return
         except (TimeoutError, ConnectionError) as error:
-            raise self._broken("stream", error) from None
-
-    def require_no_error(self, event: Mapping[str, Any], data: bytes) -> None:
-        """Raise UpstreamAnswered or UpstreamUnavailable if a stream event reports an error. `event`
-        is the parsed form of `data`."""
-        status = event_error(event)
-        if status is None:
-            return
-        error = _refusal(status, data)
-        if isinstance(error, UpstreamRefused):
-            self._upstream.refused(status, asyncio.get_running_loop().time())
-        raise error
-
-    def _broken(self, what: str, error: BaseException) -> UpstreamUnavailable:
-        self._upstream.failed(asyncio.get_running_loop().time())
-        return UpstreamUnavailable(f"the model server's {what} was interrupted: {reason_of(error)}")
+            raise _broken("stream", error) from None
 
 
 class Upstreams:
@@ -357,6 +360,9 @@ class Upstreams:
         except UpstreamRefused as error:
             upstream.refused(error.status, clock.time())
             raise
+        except UpstreamUnavailable:
+            upstream.failed(clock.time())
+            raise
         except (TimeoutError, ConnectionError) as error:
             upstream.failed(clock.time())
             raise UpstreamUnavailable(
@@ -367,7 +373,6 @@ class Upstreams:
                 upstream.timeouts += 1
             raise
         upstream.active_at = clock.time()
-        upstream.forget_failures()
         return answer
 
     async def _repeat(
@@ -484,6 +489,18 @@ class Upstreams:
             headers[name.encode()] = value.encode()
         method = "GET" if body is None else "POST"
         return pool.request(method, path, headers.items(), body or b"")
+
+
+def require_no_error(event: Mapping[str, Any], data: bytes) -> None:
+    """Raise UpstreamAnswered or UpstreamUnavailable if a stream event reports an error. `event` is
+    the parsed form of `data`."""
+    status = event_error(event)
+    if status is not None:
+        raise _refusal(status, data)
+
+
+def _broken(what: str, error: BaseException) -> UpstreamUnavailable:
+    return UpstreamUnavailable(f"the model server's {what} was interrupted: {reason_of(error)}")
 
 
 def _refusal(status: int, body: bytes) -> UpstreamAnswered | UpstreamRefused:

@@ -108,7 +108,8 @@ async def leases(
                 yield noted(
                     "lease",
                     f"{server.host} may use leased GPUs of cluster {cluster_id}: name its GPUs in"
-                    " the fleet file (`rackstream model quote --uuids`)",
+                    " the fleet file (`rackstream model quote --uuids`), or under `serve` as `gpus`"
+                    " in rackstream.toml",
                 )
 
 
