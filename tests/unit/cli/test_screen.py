@@ -62,6 +62,17 @@ def test_text__with_symbols__names_clusters_but_leaves_names_and_commands():
     ]
 
 
+def test_text__a_list_of_clusters__names_each_by_its_symbol():
+    assert lines("Cluster 1, Cluster 2: sold.", symbols={1: "A", 2: "B"}) == ["A, B: sold."]
+
+
+def test_text__to_a_closed_stream__is_laid_out_as_for_a_pipe():
+    closed = io.StringIO()
+    closed.close()
+
+    assert Screen(Console(file=closed)).text([Details("rest")]).plain == "rest"
+
+
 def test_fact__longer_than_a_line__goes_on_under_its_text():
     assert lines(Fact("Note", "The loan is repaid before holders get income.")) == [
         "Note          The loan is repaid before",
@@ -130,6 +141,14 @@ def test_warning__at_a_terminal__is_red_unless_colour_is_off(variables, has_colo
     console = terminal_output(80, _environ={"TERM": "xterm", **variables})
 
     assert ("\x1b[31m" in Screen(console).coloured(grave_risk("Lost."))) is has_colour
+
+
+def test_html__several_details__follow_the_answer_in_one_fold():
+    html = as_html([Details("first"), holders(), Details("second")], details=False)
+
+    answer, fold = html.split("<details>")
+    assert "TEST::1" in answer
+    assert "<p>first</p>\n<p>second</p>" in fold
 
 
 def test_html__users_text__stays_text():

@@ -22,6 +22,7 @@ from rackstream.features.trades.yields import PricedCluster
 from rackstream.formatting import dollars, one_line, percent, price, shares
 from rackstream.kit.cli.parts import Details, Fact, Part
 from rackstream.kit.cli.tables import numbers, table_of, text_cell
+from rackstream.option_names import uses_keywords
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -128,8 +129,9 @@ def _figures(cluster: ShownCluster) -> Iterator[Fact]:
     if cluster.priced.price_usd6:
         yield Fact("Price", f"{price(cluster.priced.price_usd6)} per share")
     if cluster.outlook and cluster.outlook.cases:
-        source = f"`rackstream cluster outlook {reading.id}`"
-        yield Fact("Return", f"{cluster.annual_return} a year, estimated: {source}")
+        command = f"rackstream cluster outlook {reading.id}"
+        source = f"outlook({reading.id})" if uses_keywords() else command
+        yield Fact("Return", f"{cluster.annual_return} a year, estimated: `{source}`")
     if received_usd6 := reading.income.received:
         holders = dollars(reading.income.holders_assigned)
         yield Fact("Income", f"{dollars(received_usd6)} so far, of which holders got {holders}")

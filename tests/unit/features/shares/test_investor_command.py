@@ -90,6 +90,15 @@ def test_admit__contract__warns_and_admits(
     assert recorded_scenario.system.identity.canReceive(wallet)
 
 
+def test_admit__dry_run_with_json__prints_the_terms_and_no_step(terminal, holder, kyc_provider):
+    line = f"investor admit --wallet {holder.address} {DUTCH_PROFESSIONAL} --dry-run"
+
+    document = terminal.json(line, kyc_provider)
+
+    assert "Class professional" in " ".join(document["terms"])
+    assert document["steps"] == []
+
+
 def test_admit__not_a_provider__is_refused_before_signing(terminal, holder, attacker):
     output = terminal.refused(
         f"investor admit --wallet {holder.address} {DUTCH_PROFESSIONAL}", attacker
