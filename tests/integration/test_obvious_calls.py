@@ -4,13 +4,17 @@ The verbs are found by inspection. A new one needs only a usual value for each r
 The chain is a stored one of `up`, which has loans, trades, leases and offerings.
 """
 
+import copy
 import importlib
 import inspect
 import io
 import json
+import pickle
 import pkgutil
 import typing
+from contextlib import redirect_stderr, redirect_stdout
 from datetime import UTC, datetime
+from pathlib import Path
 
 import click
 import numpy as np
@@ -36,6 +40,8 @@ from rackstream.schemas import Row
 from tests.compatibility.stored import Stored
 from tests.support.cli.command_tree import verbs
 from tests.support.cli.odd_values import odd_calls, usual_arguments
+
+DEAL = Path(__file__).resolve().parents[2] / "examples/five_years.toml"
 
 
 def methods_of(kind):
@@ -107,9 +113,7 @@ def test_console__unusual_arguments__answers_without_a_traceback(stored, platfor
     with networks.ethereum.local.use_provider(stored.chain_url, disconnect_after=True):
         verbs = InvestorConsole(stored.deployments, Console(file=output), "TEST::10").verbs()
         assert verbs["uptime"](cluster=verbs["clusters"]()[0])["hours"]
-        # A cluster's id without its keyword gets a hint.
-        verbs["claim"](1)
-        assert "claim(cluster=" in output.getvalue()
+        assert verbs["claim"](1)["transactions"]
         # The other verbs pass their values on to the library.
         for name in verbs.keys() - {"help", *methods_of(rackstream.PlatformClient)}:
             for arguments in odd_calls(verbs[name], cluster):
@@ -205,6 +209,38 @@ def test_results__each_list__makes_a_frame_with_numbers_and_times(platform):
                 assert datetime.fromtimestamp(first, UTC) in list(times.iloc[0]), column
             elif column in ("epoch", "day", "paid_at"):
                 assert not times.empty, column
+
+
+class Log:
+    """What a program puts in place of `sys.stdout` to keep its output."""
+
+    def write(self, text):
+        raise AssertionError(f"the library has printed {text!r}")
+
+    def flush(self):
+        pass
+
+
+def test_verbs__without_a_terminal_or_a_home__work_and_return_plain_data(platform, monkeypatch):
+    # Not even root can list a folder with such a name.
+    monkeypatch.setenv("HOME", "/" + "x" * 300)
+    monkeypatch.delenv("APE_DATA_FOLDER", raising=False)
+    with redirect_stdout(Log()), redirect_stderr(Log()):
+        order = platform.transfer(1, "TEST::11", 1)
+        results = [order.terms, order.warnings, order.send(), rackstream.outlook(DEAL)]
+        for name in sorted({*methods_of(ReadingVerbs), "prepayments"} - {"trace"}):
+            verb = getattr(platform, name)
+            results.append(verb(**usual_arguments(verb)))
+
+        for result in results:
+            for same in (pickle.loads(pickle.dumps(result)), copy.deepcopy(result)):
+                assert same == result
+                assert str(same) == str(result)
+
+
+def test_results__in_a_notebook__name_a_cluster_and_the_next_step_as_its_user_does(platform):
+    assert "Holders of RACK1" in platform.holders("RACK1")._repr_html_()
+    assert "`outlook(1)`" in platform.cluster(1)._repr_html_()
 
 
 def test_results__every_list_of_models__is_declared_as_rows():

@@ -28,15 +28,26 @@ contract WeekTest is CoreFixture {
 }
 """
 
+IN_APES_WORDS = """
+def test_receipt__of_a_users_contract__names_our_events(vault, accounts):
+    events = vault.withdraw(sender=accounts[0]).events
+    assert "Transfer" in [event.event_name for event in events]
+
+def test_advance__nine_dark_hours__are_on_chain_at_once(ape_platform, vault):
+    ape_platform.report_hour("MINE", uptime=1)
+    ape_platform.advance(hours=9)
+    assert vault.uptimeBps() == 1_111
+"""
+
 BARE_DEPLOYMENTS = """
-import pytest, rackstream
+import ape, pytest, rackstream
 
 @pytest.mark.parametrize("folder", ["empty", "empty", "taken", "taken"])
 def test_deploy__after_a_rollback__gives_an_empty_platform(chain, monkeypatch, folder):
     monkeypatch.chdir(folder)
     rackstream.deploy(chain.provider).close()
     with rackstream.connect(chain.provider) as platform:
-        assert not platform.clusters()
+        assert ape.Contract(platform.contract("ClusterRegistry").address).clusterCount() == 0
 """
 
 
@@ -93,14 +104,14 @@ def test_page__followed_in_an_ape_project__passes_beside_bare_deployments(
     before = foreign.read_bytes()
     (tmp_path / "ape-config.yaml").write_text(blocks["yaml"])
     (tmp_path / "pytest.ini").write_text(blocks["ini"])
-    (tmp_path / "tests/test_vault.py").write_text(blocks["python"])
+    (tmp_path / "tests/test_vault.py").write_text(blocks["python"] + IN_APES_WORDS)
     (tmp_path / "tests/test_without_a_reporter.py").write_text(BARE_DEPLOYMENTS)
     monkeypatch.setenv("APE_FOUNDRY_HOST", f"http://127.0.0.1:{standing_ports(1)[0]}")
 
     command = [Path(sys.executable).with_name("ape"), "test"]
     done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
 
-    assert " 6 passed" in done.stdout, done.stdout + done.stderr
+    assert " 9 passed" in done.stdout, done.stdout + done.stderr
     assert (tmp_path / "empty/deployments/31337.json").exists()
     assert foreign.read_bytes() == before
 

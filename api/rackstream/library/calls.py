@@ -32,6 +32,7 @@ from rackstream.kit.cli.needs import Needs
 from rackstream.kit.cli.parts import Part
 from rackstream.kit.cli.run import Mode, Run, perform
 from rackstream.kit.local_node import has_shortcuts
+from rackstream.library.contracts import recorded_contracts
 from rackstream.library.guards.branch_lock import BranchLock
 from rackstream.library.loop import Loop
 from rackstream.option_names import spelled_as
@@ -111,7 +112,7 @@ class Call:
             # A failed task's traceback leads to its order, so a finalizer must not hold the task.
             self.abandon = partial(loop.abandon, weakref.ref(self._task))
             self._run_until_paused()
-        self._raise_error()
+        self._finish()
         if output is None and needs.signer is None:
             for warning in self.run.warnings:
                 log.warning(warning)
@@ -132,7 +133,7 @@ class Call:
         """Confirm `question`, and continue as `start` does."""
         with self.branch_lock.calling(), self._loop.turn():
             self._run_until_paused()
-        self._raise_error()
+        self._finish()
 
     def _run_until_paused(self) -> None:
         self.question = None
@@ -140,9 +141,16 @@ class Call:
         self._answered.set_result(None)
         self._loop.run(self._task, self._asked)
 
-    def _raise_error(self) -> None:
+    def _finish(self) -> None:
+        """If the command has ended, raise its error, or register the contracts that exist now."""
         if not self._task.done():
             return
+        self._raise_error()
+        if register := self._connection.register_contract:
+            for contract in recorded_contracts(self.run.platform.releases):
+                register(*contract)
+
+    def _raise_error(self) -> None:
         try:
             with library_errors():
                 self._task.result()

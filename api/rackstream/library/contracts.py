@@ -1,16 +1,25 @@
-"""Finds a deployed contract's address and ABI, for programs that call it with web3."""
+"""Finds a deployed contract's address and ABI, for programs that call it with web3 or ape."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from rackstream.chain.contract_releases import AbiEntry
-from rackstream.chain.deployments import PER_CLUSTER, SHARE
+from rackstream.chain.deployments import PER_CLUSTER, SHARE, name_in
 from rackstream.chain.platform import Platform
+from rackstream.chain.record.deployed_releases import DeployedReleases
 from rackstream.domain.signing.codec import parse_address
 from rackstream.errors import InvalidInput, NotFound
 from rackstream.features.offerings.reader.vehicles import vehicle_of
 from rackstream.types import Address
+
+
+def recorded_contracts(
+    releases: DeployedReleases,
+) -> Iterator[tuple[str, Address, Sequence[AbiEntry]]]:
+    """List the name, address and ABI of each contract in a deployment's record."""
+    for key, record in releases.deployment.released.items():
+        yield name_in(key), record.address, releases.code_of(key).abi
 
 
 async def find_contract(

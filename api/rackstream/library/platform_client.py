@@ -74,4 +74,6 @@ class PlatformClient(ReadingVerbs, InvestingVerbs, OperatingVerbs, PrepayingVerb
         found, abi = self._runner.fetch(
             lambda run: find_contract(run.platform, name, cluster=cluster_id, address=address)
         )
+        if register := self._runner.connection.register_contract:
+            register(name, found, abi)
         return self.web3.eth.contract(self.web3.to_checksum_address(found), abi=abi)
