@@ -28,7 +28,8 @@ def sums_of(days: Sequence[Day]) -> dict[str, int]:
     return {name: sum(day[name] for day in days) for name in Day.model_fields if name != "start"}
 
 
-def totals_table(totals: Day, income_label: str = "income") -> Table:
+def totals_table(totals: Day, income_label: str = "income", earlier_costs_usd6: int = 0) -> Table:
+    """`earlier_costs_usd6` is the part of the running costs that is for hours before these days."""
     table = table_of("", "metric")
     table.show_header = False
     numbers(table, "value")
@@ -38,13 +39,17 @@ def totals_table(totals: Day, income_label: str = "income") -> Table:
     table.add_row("busy time", gpu_hours(totals.busy_gpu_seconds))
     table.add_row("energy, before PUE", f"{totals.energy_wh / 1_000:,.1f} kWh", end_section=True)
     table.add_row(income_label, dollars(totals.income_usd6))
-    steps = {
-        "− running costs": totals.operator_usd6,
+    steps = {"− running costs": totals.operator_usd6 - earlier_costs_usd6}
+    if earlier_costs_usd6:
+        steps["− costs of earlier hours"] = earlier_costs_usd6
+    steps |= {
         "− lenders": totals.lenders_usd6,
         "− reserve": totals.reserve_usd6,
         "= holders": totals.holders_usd6,
     }
-    for step, usd6 in zip(steps, add_up_in_cents(list(steps.values())), strict=True):
+    # The first amount is simply rounded down, as the holders' part is on every other screen.
+    holders_first = add_up_in_cents([*steps.values()][::-1])
+    for step, usd6 in zip(steps, holders_first[::-1], strict=True):
         table.add_row(step, dollars(usd6))
     table.add_section()
     return table

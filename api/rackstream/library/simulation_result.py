@@ -46,8 +46,9 @@ class Simulation(SimulatedDay, ShortcutResult):
     """The sums of one cluster's simulated `days`. It prints as a table.
 
     `per_share_usd6` is the holders' part for one share, rounded down. `streaming_usd6` is what has
-    not reached the holders yet. `default_began` is the end of the first of these days on which a
-    loan went into default.
+    not reached the holders yet. `earlier_costs_usd6` is the part of `operator_usd6` that paid for
+    hours before `start`. `default_began` is the end of the first of these days on which a loan went
+    into default.
     """
 
     cluster_id: int
@@ -56,6 +57,7 @@ class Simulation(SimulatedDay, ShortcutResult):
     per_share_usd6: BigInteger
     streaming_usd6: BigInteger
     unpaid_operator_usd6: BigInteger
+    earlier_costs_usd6: BigInteger = 0
     default_began: datetime | None = None
     sells_tokens: bool = False
     warnings: list[str]
@@ -81,7 +83,8 @@ class Simulation(SimulatedDay, ShortcutResult):
 
     @property
     def printout(self) -> Printout:
-        table = totals_table(self, "income from tokens" if self.sells_tokens else "income")
+        income_label = "income from tokens" if self.sells_tokens else "income"
+        table = totals_table(self, income_label, self.earlier_costs_usd6)
         table.add_row("one share got", price(self.per_share_usd6))
         if self.coverage_bps is not None:
             table.add_row("debt service coverage", f"{self.coverage_bps // 100 / 100:,.2f}×")
