@@ -56,8 +56,8 @@ def buy(banner):
 def test_guide__own_model_and_holders__pays_them_and_keeps_its_prices(model_server):
     port, *_ = standing_ports(4)
     guide = (ROOT / "docs/guides/operator.md").read_text().partition("## Lease GPUs")[0]
-    template, local, *claiming = re.findall(r"^rackstream ([^>\n]*)", guide, re.MULTILINE)
-    Path("rack.toml").write_text(rackstream_command(template))
+    template, local, *claiming = re.findall(r"^rackstream (.*)", guide, re.MULTILINE)
+    subprocess.run(["sh", "-c", f'"$0" {template}', PROGRAMS / "rackstream"], check=True)
     local = f"{local.replace('http://127.0.0.1:8080', model_server.url)} --port {port}"
 
     with started(local) as banner, rackstream.connect() as platform:
@@ -68,6 +68,8 @@ def test_guide__own_model_and_holders__pays_them_and_keeps_its_prices(model_serv
         rackstream_command(f"model quote 1 --model {model} {terms} --fleet {fleet} --yes")
         owner = platform.as_account(OWNER)
         until(lambda: owner.address in httpx.get(f"{gateway}/v1/models").text, "the new price")
+        # Running costs begin with the next full hour.
+        platform.advance(hours=1)
         receipt = buy(banner)
         until(lambda: owner.portfolio().claimable_usd6, "the royalty")
 
@@ -85,5 +87,5 @@ def test_guide__own_model_and_holders__pays_them_and_keeps_its_prices(model_serv
     with started(local) as resumed:
         assert buy(banner) != receipt
 
-    assert not re.search("Caution|Warning", banner)
+    assert not re.search("Caution|Warning|Running costs", banner)
     assert "$400.00 in, $2,000.00 out, with a royalty" in resumed

@@ -118,7 +118,7 @@ def test_raise_page__followed_on_a_local_chain__sells_and_goes_live(node, tmp_pa
 
     all_output = "".join(outputs)
     assert "The funding is open" in all_output
-    assert "$100,000.00 paid for 1,000 shares of 0x" in all_output
+    assert "$100,000.00 paid for 1,000 shares, reserved for 0x" in all_output
     assert "1,000 shares issued to 0x" in all_output
     assert "$50,000.00 paid to 0x15d34AAf54267DB7D7c367839AAf71A00a2C6A65" in all_output
     assert "cluster 1 is now live" in outputs[-1]

@@ -11,6 +11,7 @@ from ape import chain
 
 from rackstream.cli import dev
 from rackstream.cli.legacy.spelling import old, run_with_ape, same, yes_option
+from rackstream.cli.scripting import AFTER_REHEARSAL, rehearsed
 from rackstream.cli.scripting import REHEARSAL as REHEARSAL
 from rackstream.cli.scripting import deploy_script as deploy_script  # for earlier copies
 from rackstream.cli.status import status as status_verb
@@ -32,12 +33,20 @@ export_abis.name, export_abis.params = "export_abis", list(export_abis.params)
 def deploy(account: str | None, deployments: str | None, **options: Any) -> None:
     """Deploy the contracts, or continue and verify a recorded deployment. Without --network, the
     command only rehearses on a temporary chain."""
-    with TemporaryDirectory() as scratch:
-        # A node that ape started ends with this command.
-        if getattr(chain.provider, "process", None) is not None:
-            click.echo(REHEARSAL)
-            deployments = scratch
+    if getattr(chain.provider, "process", None) is None:
         run_with_ape(deploy_verb.action, deploy_verb.needs, deployments, account, **options)
+        return
+    from rackstream.library import connecting
+
+    # A node that ape started ends with this command.
+    click.echo(REHEARSAL)
+    with (
+        TemporaryDirectory() as scratch,
+        connecting.deploy(
+            chain.provider, account=account, deployments=scratch, **options
+        ) as platform,
+    ):
+        click.echo(f"{rehearsed(platform, scratch)}\n{AFTER_REHEARSAL}")
 
 
 @old("pause", signer="the guardian")

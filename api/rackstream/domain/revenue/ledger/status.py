@@ -72,8 +72,10 @@ def income_status(ledger: Ledger, *, is_low: bool) -> IncomeStatus:
 
 
 def _days_of_work(ledger: Ledger) -> int:
+    """Count the days with work, but no more than the whole days since the cluster went live."""
     busy = (epoch for epoch, hour in ledger.measured.items() if hour.busy_gpu_seconds)
-    return len({(epoch - ledger.life.start) // DAY_HOURS for epoch in busy})
+    days = {(epoch - ledger.life.start) // DAY_HOURS for epoch in busy}
+    return min(len(days), len(ledger.life) // DAY_HOURS)
 
 
 def _prepaid_until(ledger: Ledger) -> int | None:
