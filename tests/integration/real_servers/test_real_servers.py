@@ -6,6 +6,7 @@ import asyncio
 import hashlib
 import json
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 
 import httpx
 import openai
@@ -21,6 +22,7 @@ from rackstream.features.sales.reader import SalesReader
 from rackstream.types import LOCAL_CHAIN_ID
 from tests.integration.real_servers.conftest import CACHED_PRICE, OLLAMA_CONTEXT
 from tests.support.gateway.selling import FLOOR, until
+from tests.support.measuring.reporting import CLUSTER
 
 CHAT, EMBEDDINGS = "/v1/chat/completions", "/v1/embeddings"
 CHAT_MODELS = ["llama-smol", "ollama-smol"]
@@ -235,6 +237,21 @@ def test_burst__above_the_slots__is_served(sale):
 
     with ThreadPoolExecutor(8) as threads:
         assert list(threads.map(ask, range(8))) == [200] * 8
+
+
+def test_chat__ollama_lacks_the_tools_or_the_context__llama_cpp_answers(sale):
+    for name in CHAT_MODELS:
+        server = sale.servers[name]
+        models = {"mixed": server.models[0].upstream_name}
+        sale.quote("mixed", server=replace(server.fleet_entry(CLUSTER), models=models))
+    until(lambda: len(sale.models().get("mixed", {}).get("clusters", ())) == 2, "reloaded")
+    long_question = [{"role": "user", "content": "rack " * OLLAMA_CONTEXT}]
+
+    # Idle servers of equal price take turns, so Ollama gets at least one of two requests first.
+    for body in [{"messages": QUESTION, "tools": TOOLS}] * 2 + [{"messages": long_question}] * 2:
+        answer = sale.post(CHAT, model="mixed", max_tokens=1, **body)
+        assert answer.status_code == 200, answer.text
+        assert "timings" in answer.json(), "only llama.cpp reports them"
 
 
 def test_fleet_file__new_price__applies_without_a_restart(sale):
