@@ -148,13 +148,14 @@ async def test_run__nothing_changed__everything_agrees(scenario, open_share):
 async def test_run__a_contract_lacks_a_unit__names_the_amounts_but_passes_a_surplus(
     scenario, income_cluster, open_share, name
 ):
-    """The share has paid claims, assigned income and a recovered wallet."""
+    """The share has paid claims, assigned income and a recovered wallet. The waterfall's dollars
+    belong to a cluster that is not audited."""
     stablecoin = scenario.system.stablecoin
     holder = str({"share": open_share.share, "waterfall": scenario.system.waterfall}[name].address)
     held = stablecoin.balanceOf(holder)
 
     add_in_storage(stablecoin, holder, word_ending_in=held, amount=-1)
-    found, line = only_difference(await audited(scenario.system))
+    found, line = only_difference(await audited(scenario.system, clusters=[open_share.cluster_id]))
     add_in_storage(stablecoin, holder, word_ending_in=held - 1, amount=2)
 
     assert line == Line("held", held, held - 1)

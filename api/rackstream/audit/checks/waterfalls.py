@@ -115,26 +115,22 @@ class WaterfallCheck:
                         yield finding
         for cluster_id, cluster in found.items():
             yield await self._totals(cluster_id, cluster)
-        if found:
-            yield await self._cash()
-
-    async def _cash(self) -> AuditFinding:
         block = self._to.number
+        everyone = await all_clusters(self._platform, block)
+        if owed_usd6 := sum(await map_concurrently(self._owed_usd6, everyone, _PARALLEL)):
+            yield await check_cash(
+                self._platform,
+                Section.WATERFALL,
+                "income of all clusters that is not paid out yet",
+                holder=self._waterfall.address,
+                owed_usd6=owed_usd6,
+                block=block,
+            )
 
-        async def owed_usd6(cluster_id: ClusterId) -> int:
-            state = await self._waterfall.state(cluster_id, block=block)
-            paid_usd6 = state.operator_paid + state.tranches_paid + state.reserve_drawn
-            return state.received - paid_usd6 - state.holders_streamed
-
-        clusters = await all_clusters(self._platform, block)
-        return await check_cash(
-            self._platform,
-            Section.WATERFALL,
-            "income of all clusters that is not paid out yet",
-            holder=self._waterfall.address,
-            owed_usd6=sum(await map_concurrently(owed_usd6, clusters, _PARALLEL)),
-            block=block,
-        )
+    async def _owed_usd6(self, cluster_id: ClusterId) -> int:
+        state = await self._waterfall.state(cluster_id, block=self._to.number)
+        paid_usd6 = state.operator_paid + state.tranches_paid + state.reserve_drawn
+        return state.received - paid_usd6 - state.holders_streamed
 
     async def _cluster(self, cluster_id: ClusterId) -> _Cluster | None:
         """Set up a cluster's replay with all its specifications; None if it never went live."""
