@@ -291,7 +291,7 @@ def past(write, monitoring, monkeypatch):
     return lambda document, **options: backtest(write(document), **source | options).model_dump()
 
 
-def test_edits__cover_every_key_of_a_cluster_file():
+def test_edits__of_this_file__cover_every_key_of_a_cluster_file():
     sections = {
         "spec": cluster_file.FIELD_OF_KEY.keys(),
         "forecast": forecast.KEYS,
@@ -311,7 +311,7 @@ def test_edits__cover_every_key_of_a_cluster_file():
     assert untried == {"loans.0.rank"}
 
 
-def test_options__cover_every_option_of_the_outlook_and_the_backtest():
+def test_options__of_this_file__cover_the_outlook_and_the_backtest():
     backtested = {name for _, name, _ in BACKTEST_OPTIONS} | TRACE_OPTIONS.keys()
 
     assert {option.name for option in show_outlook.own} - NO_ASSUMPTIONS == OUTLOOK_OPTIONS.keys()
