@@ -8,6 +8,8 @@ import stat
 import time
 from pathlib import Path
 
+from rackstream import ownership
+
 
 def write_atomically(path: Path, content: bytes, mode: int | None = 0o644) -> None:
     """Write `content` to a temporary file, then move that file to `path`. If `mode` is None, the
@@ -22,6 +24,7 @@ def write_atomically(path: Path, content: bytes, mode: int | None = 0o644) -> No
             os.fsync(file.fileno())
         if mode is not None:
             temporary.chmod(mode)
+        ownership.give(temporary, ownership.owner_for(path))
         temporary.replace(path)
     finally:
         temporary.unlink(missing_ok=True)

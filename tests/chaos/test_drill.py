@@ -1,7 +1,8 @@
 """An operator's drill: one machine under steady paid requests, through the faults of a year.
 
-After each fault, `status` names it and the machine recovers. The short version has fast blocks and
-replaces only the keys of gas account and keeper. RACKSTREAM_DRILL=whole runs all of it.
+After each fault, `status` names it and the machine recovers. A lessee stays through a reboot and a
+GPU's replacement. The short version has fast blocks, and replaces only the keys of gas account and
+keeper. RACKSTREAM_DRILL=whole runs all of it.
 """
 
 from __future__ import annotations
@@ -20,8 +21,11 @@ import pytest
 
 from rackstream.domain.payments.x402 import PAYMENT_RESPONSE_HEADER, PaymentResponse
 from rackstream.domain.signing.hashing import keccak256
+from rackstream.hosting.keystores import ensure_key
+from tests.support.operating import ordinary_user
 from tests.support.operating.hosted import ACCESS_KEY
 from tests.support.operating.machine import APPLY, Machine
+from tests.support.servers.inboxes import Webhook
 
 IS_WHOLE = os.environ.get("RACKSTREAM_DRILL") == "whole"
 SENDERS = ("reporter", "gateway", "keeper")
@@ -61,10 +65,34 @@ class Customer(threading.Thread):
         return True
 
 
+class Rack:
+    """The machine's GPUs behind a dcgm-exporter, and the lessee's login, which a hook grants."""
+
+    def __init__(self, machine):
+        listed = json.loads((machine.folder / "gpus.json").read_text())["gpus"]
+        self.gpus = [gpu["uuid"] for gpu in listed]
+        self.exporter = machine.enter_context(Webhook(self.metrics))
+        self.login = machine.folder / "var/login"
+        self.hook = f"sh -c 'if test $1 = open; then cat; fi > $0' {self.login}"
+
+    def metrics(self):
+        values = {"GPU_UTIL": 50, "POWER_USAGE": 200, "GPU_TEMP": 55, "FB_USED": 9, "FB_FREE": 9}
+        return "".join(
+            f'DCGM_FI_DEV_{name}{{gpu="{number}",UUID="{uuid}"}} {value}\n'
+            for number, uuid in enumerate(self.gpus)
+            for name, value in values.items()
+        )
+
+    def admitted_gpus(self):
+        with suppress(FileNotFoundError, ValueError):
+            return json.loads(self.login.read_text())["gpus"]
+        return []
+
+
 class Drill:
     def __init__(self, machine):
         self.machine, self.customer, self.bound_usd6 = machine, Customer(machine), 0
-        self.started = time.monotonic()
+        self.started, self.has_user = time.monotonic(), False
 
     def say(self, text):
         print(f"{time.monotonic() - self.started:5.0f} s  {text}", flush=True)
@@ -74,6 +102,9 @@ class Drill:
         machine.rpc("evm_setIntervalMining", 100)
         machine.init("--input-price 500 --output-price 500")
         machine.edit(r"\[gateway\]", f"[gateway]\ncollectS = {5 if IS_WHOLE else 2}")
+        self.rack = Rack(machine)
+        access = f'hook = "{self.rack.hook}"\nconfirmations = 2\npollMs = {4 * BLOCK_MS}'
+        machine.edit(r"\[gas\]", f"[access]\n{access}\n\n[gas]")
         if not IS_WHOLE:
             machine.edit(r"\[(gateway|reporter)\]", r"[\1]\nconfirmations = 4\npollMs = 500")
             machine.edit(r"\[web\]\nport = \d+", "")
@@ -264,6 +295,67 @@ class Drill:
         machine.run("rackstream backup")
         self.recovers(f"the replacement of the key {name}")
 
+    def advice(self, subject):
+        """The command that `status` advises for a problem."""
+        remedy = self.machine.until(lambda: self.machine.remedies().get(subject), subject, pause=1)
+        return re.findall(r"`(rackstream [^`]+)`", remedy)[-1]
+
+    def lease(self):
+        """A lessee rents one GPU for three days, and gets it with the next hour."""
+        machine = self.machine
+        lessee = ensure_key(machine.root / "lessee", "key")
+        machine.rpc("hardhat_setBalance", lessee, hex(10**18))
+        machine.run(f"rackstream dev mint --to {lessee} --dollars 1000")
+        offer = "rackstream lease offer 1 --gpus 1 --price 2.20 --hours 99 --yes --json"
+        offer_id = json.loads(machine.run(offer))["offerId"]
+        account = machine.root / "lessee/key.json"
+        machine.run(f"rackstream lease rent {offer_id} --gpus 1 --hours 72 --account {account}")
+        gpu = self.rack.gpus[0]
+        machine.run(f"rackstream lease assign 1 --uuids {gpu} --host rack:22 --manifest gpus.json")
+        self.pass_hours(1)
+        machine.until(lambda: self.rack.admitted_gpus() == [gpu], "lessee's login")
+
+    def reboot_with_a_new_gpu(self):
+        """The power fails, and the leased GPU is replaced meanwhile. Afterwards the agent reads the
+        exporter, and `serve` runs as an ordinary user."""
+        machine, rack = self.machine, self.rack
+        old = rack.gpus[0]
+        machine.power_off()
+        rack.login.unlink()
+        rack.gpus[0] = "GPU-new"
+        machine.edit('"self-made"', f'"dcgm"\ndcgmUrl = "{rack.exporter.http_url}"')
+        self.has_user = machine.give_to_user()
+
+        assert self.advice("access") == "rackstream serve"
+        machine.start()
+        machine.until(lambda: rack.admitted_gpus() == [old], "lessee's login after the reboot")
+        machine.until(lambda: machine.is_ready(*SENDERS, "agent"), "readiness")
+        # The agent knows its GPUs after its first minute.
+        machine.pass_time(60)
+
+        said = machine.run(self.advice("gpus").replace("OLD", old))
+        assert "lacks 1 GPU of lease 1" in said
+        machine.stop()
+        machine.start()
+        self.pass_hours(1)
+        machine.until(lambda: machine.is_ready("reporter"), "readiness")
+        machine.run(self.advice("leases"))
+        self.reported(1)
+        machine.until(lambda: rack.admitted_gpus() == ["GPU-new"], "lessee's login to the new GPU")
+        self.recovers("a reboot, and the replacement of a leased GPU")
+
+    def backup_by_root(self):
+        machine = self.machine
+        if not self.has_user:
+            self.say("no backup by root: that needs root, and Python for an ordinary user")
+            return
+        answers = self.customer.statuses.copy()
+        machine.run("rackstream backup")
+        self.customer.is_served()
+        assert (self.customer.statuses - answers).keys() == {200}
+        assert ordinary_user.not_the_users(machine.folder) == []
+        self.recovers("a backup by root")
+
     def restore(self):
         """An hour is reported after the backup. The next one ends while the machine is down, or, in
         the short version, is signed, and its report is mined only after the restore."""
@@ -378,6 +470,9 @@ def test_machine__faults_under_paid_requests__names_each_and_recovers(tmp_path):
             drill.replace("keeper")
         drill.no_gas()
         drill.full_disk(disk)
+        drill.lease()
+        drill.reboot_with_a_new_gpu()
+        drill.backup_by_root()
         drill.restore()
 
 

@@ -4,7 +4,6 @@ import json
 import os
 import shutil
 import subprocess
-import sys
 import sysconfig
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -12,11 +11,16 @@ from tempfile import TemporaryDirectory
 import pytest
 
 from tests.e2e.conftest import ROOT
+from tests.support.operating.ordinary_user import (
+    AS_USER,
+    NOBODY,
+    PYTHONS,
+    find_python,
+    link_or_copy,
+)
 from tests.support.required import require
 
 NAME = 'Zoë\'s "GPU" Projects, $5 & 100% ' + "long" * 20
-NOBODY = 65_534
-AS_USER = {"user": NOBODY, "group": NOBODY, "extra_groups": []} if os.geteuid() == 0 else {}
 
 # A machine's own PostgreSQL would lie in a plain path.
 WITH_THE_WHEELS_POSTGRES = """
@@ -27,26 +31,11 @@ raise SystemExit(main())
 """
 
 
-def can_run(python):
-    try:
-        return subprocess.run([python, "-c", ""], cwd="/", **AS_USER).returncode == 0
-    except OSError:
-        return False
-
-
-def link_or_copy(source, target):
-    try:
-        os.link(os.path.realpath(source), target)
-    except OSError:
-        shutil.copy2(source, target)
-
-
 @pytest.fixture
 def python():
     """This version's interpreter, outside root's home."""
-    candidates = (sys.executable, f"/usr/bin/python{sysconfig.get_python_version()}")
-    found = next(filter(can_run, candidates), None)
-    require(found, f"an ordinary user can run none of {candidates}")
+    found = find_python()
+    require(found, f"an ordinary user can run none of {PYTHONS}")
     return found
 
 

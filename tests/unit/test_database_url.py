@@ -6,7 +6,7 @@ import pytest
 from sqlalchemy import make_url
 from sqlalchemy.dialects.postgresql.psycopg import PGDialect_psycopg
 
-from rackstream.database_url import parse_database_url
+from rackstream.settings.database_url import parse_database_url
 
 URL_AND_OPTIONS_BY_PROVIDER = {
     "Neon": (

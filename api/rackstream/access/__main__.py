@@ -8,7 +8,6 @@ The exit status is 0 after a requested stop, 1 after a failure, and 2 for unusab
 from __future__ import annotations
 
 import asyncio
-import fcntl
 import shutil
 import signal
 import sys
@@ -16,6 +15,7 @@ from contextlib import suppress
 
 import structlog
 
+from rackstream.access import health
 from rackstream.access.access_watch import AccessWatch
 from rackstream.access.hook_runner import HookRunner
 from rackstream.chain import deployments
@@ -52,14 +52,7 @@ def _serve(settings: AccessSettings) -> int:
             f"the access hook {settings.hook[0]} is not an executable program: check its path and"
             f" permissions"
         )
-    settings.data_dir.mkdir(parents=True, exist_ok=True)
-    with (settings.data_dir / "lock").open("w") as lock:
-        try:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            raise ConfigurationError(
-                f"another process uses {settings.data_dir}: stop it, or choose another folder"
-            ) from None
+    with health.claimed(settings.data_dir):
         asyncio.run(_run_until_signal(settings, deployment))
     return 0
 
@@ -80,10 +73,15 @@ async def _run_until_signal(settings: AccessSettings, deployment: Deployment) ->
         confirmations=settings.depth,
     )
     _log.info("started", cluster=settings.cluster_id, gpus=len(settings.gpus))
+    published = None
     try:
         while not stop.is_set():
             try:
                 await watch.poll(clock.now())
+                current = health.Health(gpus=settings.gpus, failures=hook.failures)
+                if current != published:
+                    health.write(settings.data_dir, current)
+                    published = current
             except (Unavailable, OSError) as error:
                 # Keep running: a lessee who has filled the disk must still be locked out later.
                 _log.error("step failed", reason=str(error))

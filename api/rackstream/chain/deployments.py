@@ -41,6 +41,7 @@ from typing import Any, Final
 from rackstream.atomic_files import write_atomically
 from rackstream.domain.signing.codec import json_integer, parse_address, parse_uint
 from rackstream.errors import DeploymentMalformed, DeploymentMissing, InvalidInput
+from rackstream.ownership import make_folder
 from rackstream.types import LOCAL_CHAIN_ID, UINT32_MAX, Address, Epoch
 
 Argument = str | int
@@ -229,7 +230,7 @@ def parse(content: bytes, chain_id: int, source: str) -> Deployment:
 
 def save(directory: Path, deployment: Deployment) -> Path:
     """Atomically write `deployment` to its chain's file; returns the path."""
-    directory.mkdir(parents=True, exist_ok=True)
+    make_folder(directory)
     path = path_of(directory, deployment.chain_id)
     write_atomically(path, json.dumps(to_json(deployment), indent=2).encode() + b"\n")
     return path

@@ -5,11 +5,13 @@ from __future__ import annotations
 import asyncio
 import socket
 from collections.abc import Callable, Sequence
+from hashlib import sha256
 from typing import Final
 
 from rackstream.chain.platform import Platform
 from rackstream.errors import reason_of
 from rackstream.hosting.checks import duties
+from rackstream.hosting.checks.leases import ACCESS, LEASES
 from rackstream.hosting.config import Config
 from rackstream.notify.destinations import beat
 from rackstream.notify.notifier import GRACE_SECONDS, Alarm, Message, Notifier
@@ -20,6 +22,7 @@ _STATE_FILE: Final = "messages.json"
 _DELIVERY_SECONDS: Final = 2
 _RETRY_SECONDS: Final = 60
 _APPLICATIONS: Final = "applications/"
+_REMARKS: Final = "remarks/"
 
 
 def check_messages(config: Config) -> Finding:
@@ -59,14 +62,35 @@ class Alarms:
             [self._alarm(found, grace_seconds) for found in problems.values()],
             checked=[f"status/{subject}/" for subject in checked],
         )
+        if source == LEASES:
+            self._remark_on_leases(findings)
+
+    def _remark_on_leases(self, findings: Sequence[Finding]) -> None:
+        """Send each remark about leased GPUs once. Remarks do not stop the heartbeat."""
+        if any(finding.verdict is Verdict.UNCHECKED for finding in findings):
+            return
+        remarks = [
+            Alarm(
+                id=_REMARKS + sha256(finding.text.encode()).hexdigest()[:16],
+                message=Message("Check your leases", self._signed([finding.text]), "warning"),
+                grace_seconds=GRACE_SECONDS,
+            )
+            for finding in findings
+            if finding.verdict is Verdict.NOTED and finding.subject == LEASES
+        ]
+        # After the last lease, there is no finding that could end a problem.
+        ended = {LEASES, ACCESS} - {finding.subject for finding in findings}
+        self._notifier.update(remarks, checked=[_REMARKS, *(f"status/{name}/" for name in ended)])
+
+    def _signed(self, lines: Sequence[str]) -> str:
+        return "\n".join([*lines, f"Machine: {socket.gethostname()}, {self._config.path.parent}"])
 
     def _alarm(self, problems: Sequence[Finding], grace_seconds: int) -> Alarm:
         subject = problems[0].subject
         lines = [f"{subject}: {problem.text}\nRemedy: {problem.remedy}" for problem in problems]
-        lines.append(f"Machine: {socket.gethostname()}, {self._config.path.parent}")
         return Alarm(
             id=f"status/{subject}/",
-            message=Message(f"Problem: {subject}", "\n".join(lines), "failure"),
+            message=Message(f"Problem: {subject}", self._signed(lines), "failure"),
             level=sum(problem.extent for problem in problems),
             grace_seconds=grace_seconds,
             tells_end=True,

@@ -42,9 +42,9 @@ from rackstream.domain.signing.signatures import Signer
 from rackstream.errors import ConfigurationError
 from rackstream.formatting import price, utc
 from rackstream.hosting import environment, programs
+from rackstream.hosting.checks.damage import WHOLE_BACKUP_FILE, check_files, note_lacking_files
 from rackstream.hosting.checks.machine import BACKUP_FILE
 from rackstream.hosting.config import Config, read
-from rackstream.hosting.damage import WHOLE_BACKUP_FILE, check_files, note_lacking_files
 from rackstream.hosting.gas import REFILLS_FILE
 from rackstream.hosting.gpus import gpu_lists
 from rackstream.hosting.gpus.old_issuer import FORMER_OWNERS_FILE
@@ -61,11 +61,13 @@ from rackstream.hosting.keystores import (
     write_private,
 )
 from rackstream.hosting.own_platform import is_revoked
+from rackstream.hosting.permissions import closed_files
 from rackstream.hosting.postgres import Postgres
 from rackstream.hosting.scaffold import add_profile
 from rackstream.hosting.serve import paused
 from rackstream.kit.cli import accounts
 from rackstream.kit.cli.connection import open_platform
+from rackstream.ownership import acted_for, acting_for, give, make_folder, owner_for
 from rackstream.types import Address
 
 PASSWORD_FILE: Final = "keys/backup.password"  # noqa: S105
@@ -90,7 +92,7 @@ def create(config: Config, target: Path, say: Callable[[str], None]) -> None:
     for warning in warnings:
         say(f"warning: {warning}")
     files = _files_to_save(config, say)
-    for name in config.services.keys() - {"agent", "web", *programs.embedded(config)}:
+    for name in set(config.services_with("database_url")) - {"web", *programs.embedded(config)}:
         say(f"The {name} has a database server of its own, which is not in the backup.")
     content: dict[str, Any] = {
         "at": int(time.time()),
@@ -101,8 +103,10 @@ def create(config: Config, target: Path, say: Callable[[str], None]) -> None:
     urls = _urls_file(config)
     if urls.exists():
         content["urls"] = read_text(urls)
-    target.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-    config.data.mkdir(mode=0o700, exist_ok=True)
+    with acting_for(acted_for(), target.parent):
+        make_folder(target.parent, 0o700)
+        owner = owner_for(target)
+    make_folder(config.data, 0o700)
     postgres = programs.postgres_of(config)
     with (
         TemporaryDirectory(dir=target.parent) as name,
@@ -123,7 +127,9 @@ def create(config: Config, target: Path, say: Callable[[str], None]) -> None:
             content[_EVENTS] = sha256_of(work / _EVENTS).hex()
             members.append(_EVENTS)
         _encrypt(cipher, io.BytesIO(json.dumps(content).encode()), work / "secrets")
-        _write_archive(work, members, target)
+        archive = _pack(work, members)
+        give(archive, owner)
+        archive.replace(target)
     note = f"{content['at']} {target.resolve()}"
     note_lacking_files(config.path)
     write_private(config.data / BACKUP_FILE, note)
@@ -183,8 +189,8 @@ def _private_keys(folder: Path) -> dict[str, str]:
     return keys
 
 
-def _write_archive(work: Path, members: list[str], target: Path) -> None:
-    """Pack files of the folder `work` into a tar file, which replaces `target` atomically."""
+def _pack(work: Path, members: list[str]) -> Path:
+    """Pack files of the folder `work` into a private tar file there."""
     new = work / "new.tar"
     with new.open("wb") as file:
         with tarfile.open(fileobj=file, mode="w") as archive:
@@ -193,7 +199,7 @@ def _write_archive(work: Path, members: list[str], target: Path) -> None:
         file.flush()
         os.fsync(file.fileno())
     new.chmod(0o600)
-    new.replace(target)
+    return new
 
 
 async def restore(
@@ -215,6 +221,8 @@ async def restore(
         damaged = require_same_machine(source, saved / content["config"], keys, folder)
         for file in damaged:
             say(f"warning: {file} is damaged, so it was not compared with the backup.")
+        for file, repair in closed_files(folder / content["config"]).items():
+            say(f"warning: {file} only has the wrong permissions. Instead of restoring, {repair}.")
         effect = "The databases are kept" if files_only else "Later receipts and samples are lost"
         say(f"The backup was made on {utc(content['at'])}. {effect}.")
         say("No other machine may still run with these keys.")
@@ -281,9 +289,9 @@ def _add_missing(folder: Path, texts: dict[str, str]) -> None:
     for name, text in texts.items():
         path = folder / name
         if not path.exists():
-            # `parents=True` would make only the innermost folder private.
+            # One call would make only the innermost folder private.
             for parent in reversed(path.parents):
-                parent.mkdir(mode=0o700, exist_ok=True)
+                make_folder(parent, 0o700)
             write_private(path, text)
 
 

@@ -12,6 +12,7 @@ from typing import Any, Final
 
 import click
 
+from rackstream.hosting import permissions
 from rackstream.hosting.environment import adopt_environment
 from rackstream.kit.cli.needs import Needs
 from rackstream.kit.cli.nouns import SETTINGS, Group, PlainCommand
@@ -20,16 +21,41 @@ from rackstream.kit.cli.options import InputFile, SixDecimals, Wallet, json_opti
 _KEYS: Final = ("api", "keeper", "gas", "agent", "reporter", "gateway", "admissions", "owner")
 
 
-def _with_environment(ctx: click.Context, _: click.Parameter, path: Path) -> Path:
+class _MachineFile(InputFile):
+    """If the file is not readable, the command's own error names the repair."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.readable = False
+
+
+def _enter_machine(ctx: click.Context, path: Path) -> None:
+    """Use the machine's environment, and leave its files to its user, until the command ends."""
+    adopt_environment(ctx, path.parent)
+    if ctx.command is not init:
+        ctx.with_resource(permissions.acting_for_owner(path))
+
+
+def _in_machine(ctx: click.Context, _: click.Parameter, path: Path) -> Path:
     if not ctx.resilient_parsing:
-        adopt_environment(ctx, path.parent)
+        _enter_machine(ctx, path)
     return path
+
+
+def prepare_check(ctx: click.Context, path: Path, module: str) -> None:
+    """Give `rackstream MODULE check` the settings of the machine's service."""
+    from rackstream.hosting import programs
+    from rackstream.hosting.checks import damage
+
+    _enter_machine(ctx, path)
+    with damage.naming_remedies(path):
+        programs.adopt_settings(path, module)
 
 
 def _naming_remedies(command: Callable[..., None]) -> Callable[..., None]:
     @wraps(command)
     def run(path: Path, **options: Any) -> None:
-        from rackstream.hosting.damage import naming_remedies
+        from rackstream.hosting.checks.damage import naming_remedies
 
         with naming_remedies(path):
             command(path=path, **options)
@@ -41,10 +67,10 @@ _yes_option: Final = click.option("--yes", "-y", is_flag=True, help="Do not ask 
 _file_option: Final = click.option(
     "--file",
     "path",
-    type=InputFile(),
+    type=_MachineFile(),
     default="rackstream.toml",
     show_default=True,
-    callback=_with_environment,
+    callback=_in_machine,
     help="The configuration file. Keys and data are in its folder.",
 )
 
@@ -337,13 +363,18 @@ def serve(path: Path, systemd: bool, caddyfile: bool) -> None:
     from rackstream.hosting import config, proxy, serve
 
     file = config.read(path)
-    if systemd:
-        click.echo(serve.systemd_unit(file))
-    elif caddyfile:
+    if caddyfile and not systemd:
         click.echo(proxy.caddyfile(file))
-    else:
-        with suppress(KeyboardInterrupt):
-            serve.serve(file, click.echo)
+        return
+    user = permissions.serving_user(partial(click.echo, err=True))
+    if systemd:
+        click.echo(serve.systemd_unit(file, user))
+        return
+    if user:
+        click.echo(f"The services run as {user.name}, who owns {file.path.name}.")
+        permissions.become(user)
+    with suppress(KeyboardInterrupt):
+        serve.serve(file, click.echo)
 
 
 @click.command(cls=PlainCommand, context_settings=SETTINGS)
@@ -397,7 +428,8 @@ def backup(target: str | None, keep: int | None, path: Path) -> None:
     name. Backups are encrypted with the password in keys/backup.password. The first backup creates
     that file.
     """
-    from rackstream.hosting import backup, config, damage
+    from rackstream.hosting import backup, config
+    from rackstream.hosting.checks import damage
     from rackstream.kit.processes import stopped_by_signals
 
     file = config.read(path)
@@ -413,7 +445,7 @@ def backup(target: str | None, keep: int | None, path: Path) -> None:
             " backups, name another folder, with a slash at its end",
             err=True,
         )
-    with _file_errors(archive), stopped_by_signals():
+    with _file_errors(archive), damage.naming_permissions(path), stopped_by_signals():
         backup.create(file, archive, click.echo)
         if keep is not None:
             backup.prune(archive.parent, keep, click.echo, damage.needed_backups(path.parent))
@@ -435,14 +467,16 @@ def restore(source: Path, password_file: Path, files_only: bool, yes: bool) -> N
     import asyncio
 
     from rackstream.hosting import backup
+    from rackstream.hosting.checks import damage
 
-    adopt_environment(click.get_current_context(), Path.cwd())
+    path = Path.cwd() / "rackstream.toml"
+    _enter_machine(click.get_current_context(), path)
 
     def ask() -> None:
         if not yes:
             click.confirm("Restore?", abort=True, err=True)
 
-    with _file_errors(Path.cwd()):
+    with _file_errors(path.parent), damage.naming_permissions(path):
         asyncio.run(
             backup.restore(
                 source, password_file, Path.cwd(), ask, click.echo, files_only=files_only

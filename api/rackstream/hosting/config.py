@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import partial
@@ -36,6 +37,7 @@ from rackstream.kit.units import DOLLARS, THOUSANDS
 from rackstream.notify.destinations import Destination, destinations_of, parse_heartbeat
 from rackstream.redaction import host_of
 from rackstream.settings import (
+    AccessSettings,
     AdmissionsSettings,
     AgentSettings,
     GatewaySettings,
@@ -66,6 +68,7 @@ SERVICES: Final = {
     "keeper": ServiceKind("keeper", KeeperSettings),
     "admissions": ServiceKind("admissions", AdmissionsSettings),
     "web": ServiceKind("web", WebSettings),
+    "access": ServiceKind("access", AccessSettings),
 }
 """The kinds of service, keyed by the name of their section in `rackstream.toml`."""
 
@@ -194,7 +197,7 @@ class Config:
 
     @property
     def is_node(self) -> bool:
-        return self.account == NODE_ACCOUNT and list(self.services) == ["agent"]
+        return self.account == NODE_ACCOUNT and self.services.keys() - {"access"} == {"agent"}
 
     @property
     def platform_file(self) -> str | None:
@@ -220,8 +223,12 @@ class Config:
     @property
     def signers(self) -> list[str]:
         """The names of the keys that `serve` needs."""
-        names = [name for name in self.services if name != "web"]
+        names = self.services_with("keystore")
         return [*names, "gas"] if self.weekly_cap_wei else names
+
+    def services_with(self, setting: str) -> list[str]:
+        """List the machine's services that have a setting, such as a key or a database."""
+        return [name for name in self.services if setting in SERVICES[name].settings.model_fields]
 
     @property
     def records(self) -> Path:
@@ -274,6 +281,8 @@ def read(path: Path) -> Config:
                 "[gateway] has nothing to sell: add a [[sell]] section, or remove [gateway]"
             )
         )
+    if "access" in services:
+        check(_require_hook, document)
     weekly_cap_wei = check(_weekly_cap, document) if "gas" in document else None
     notify = check(_notify, document.get("notify"))
     problems.raise_any(str(path))
@@ -322,6 +331,15 @@ def _settings(document: Mapping[str, Any], service: str, problems: Problems) -> 
         if key != "port" and fields[known[key]].annotation is int:
             table[key] = problems.check(_whole_number, table[key], f"{key} in [{service}]")
     return {known[key]: _variable_text(value) for key, value in table.items() if key in known}
+
+
+def _require_hook(document: Mapping[str, Any]) -> None:
+    hook = _table(document, "access").get("hook")
+    if variable_of("access", "hook") not in os.environ and not (hook and isinstance(hook, str)):
+        raise InvalidInput(
+            "[access] needs the command that lets lessees in, as one string, such as"
+            ' hook = "python -m rackstream.access.ssh_sandbox /srv/leases"'
+        )
 
 
 def _is_port(value: object) -> bool:
@@ -475,7 +493,7 @@ def _cluster(
 ) -> tuple[ClusterFile | None, GpuSet | None, Path | None]:
     """Parse `[cluster]` into the cluster's description, its GPUs, and the manifest's path."""
     check = problems.check
-    if not document.keys() & {"cluster", "agent", "gateway"}:
+    if not document.keys() & {"cluster", "agent", "gateway", "access"}:
         return None, None, None
     if (table := check(_table, document, "cluster")) is None:
         return None, None, None

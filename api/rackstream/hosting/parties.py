@@ -6,7 +6,7 @@ Each function sends its party's transactions, and returns instructions for whoev
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
@@ -20,6 +20,7 @@ from rackstream.errors import Conflict, PeerUnavailable
 from rackstream.features.clusters.reader.registry import find_vehicle
 from rackstream.features.platform import joining
 from rackstream.features.platform.plans import make_minter
+from rackstream.features.platform.reader import members_of
 from rackstream.features.reporters.messages import describe_short_bonds
 from rackstream.features.reporters.reader import Operator, ever_registered, read_operator, read_set
 from rackstream.features.shares import applying
@@ -30,6 +31,8 @@ from rackstream.hosting.gpus.gpu_changes import ChangedList
 from rackstream.hosting.keystores import keystore_of
 from rackstream.kit.cli.accounts import address_in, find_signer
 from rackstream.kit.cli.run import Run
+from rackstream.ownership import make_file
+from rackstream.types import Address
 
 NOT_LIVE: Final = (ClusterStatus.PROPOSED, ClusterStatus.FUNDING)
 
@@ -49,7 +52,7 @@ def write_for_registrar(run: Run, config: Config, document: Mapping[str, Any]) -
     path = config.path.with_name(REGISTRARS_FILE)
     if not run.mode.dry_run:
         text = json.dumps(document, indent=2, ensure_ascii=False, default=str)
-        path.write_text(f"{text}\n", encoding="utf-8")
+        make_file(path).write_text(f"{text}\n", encoding="utf-8")
     return path
 
 
@@ -134,6 +137,17 @@ async def reporter_set_steps(platform: Platform) -> list[str]:
     return [step.rstrip()]
 
 
+def describe_exit(config: Config, operator: Operator) -> str | None:
+    """Return the last steps of a reporter that has asked for its bond back; otherwise None."""
+    if operator.exit_at is None:
+        return None
+    return (
+        f"Your reporter is leaving. Remove [reporter] from {config.path.name}, or stop `serve` if"
+        f" it runs nothing else. From {utc(operator.exit_at)} on, run `rackstream reporter bond"
+        " withdraw`."
+    )
+
+
 def _short_bonds(operators: Iterable[Operator]) -> str:
     return describe_short_bonds({operator.address: operator.bond_usd6 for operator in operators})
 
@@ -148,7 +162,8 @@ async def operator_steps(run: Run, config: Config, changed: ChangedList) -> list
         if not run.mode.dry_run:
             changed.save(config)
         step = await appointment(platform, cluster_id, run.address)
-        raise WaitingForPlatform(f"{run.address} is not the cluster's operator. {step}")
+        operators = await members_of(platform, roles.over(roles.OPERATOR, cluster_id))
+        raise WaitingForPlatform(f"{describe_other_operator(run.address, operators)} {step}")
     party = "trustee" if is_offered else "issuer"
     steps = await repairs.hand_over(run, config, changed)
     status = (await platform.cluster(cluster_id)).status
@@ -160,6 +175,17 @@ async def operator_steps(run: Run, config: Config, changed: ChangedList) -> list
     elif status is not ClusterStatus.LIVE:
         steps.append(f"The cluster is {status.name.lower()}, so it sells nothing.")
     return steps
+
+
+def describe_other_operator(account: Address, operators: Sequence[Address]) -> str:
+    """Say that an account is not among a cluster's operators, and how to use one that is."""
+    text = f"{account} is not the cluster's operator."
+    if not operators:
+        return text
+    return (
+        f"{text} That is {' and '.join(operators)}. If it is your account, run `rackstream init`"
+        " again in an empty folder, and add `--account ALIAS`."
+    )
 
 
 async def appointment(platform: Platform, cluster_id: int, account: str) -> str:

@@ -50,7 +50,7 @@ class Postgres:
                 self._pid = self._server.pid
                 return
             except (ConfigurationError, OSError, psycopg.Error) as error:
-                if deadline.has_passed():
+                if deadline.has_passed() or isinstance(error, PermissionError):
                     raise DatabaseFailure(f"the database does not start: {error}") from error
                 time.sleep(0.25)
 

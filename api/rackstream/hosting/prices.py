@@ -19,6 +19,7 @@ from rackstream.fleet.model_servers import ModelServer, discover
 from rackstream.formatting import price
 from rackstream.hosting.config import Config, Sale
 from rackstream.kit.cli.run import Run
+from rackstream.ownership import make_folder
 from rackstream.redaction import host_of
 from rackstream.types import DAY_SECONDS, YEAR_SECONDS, Address, ClusterId
 
@@ -134,7 +135,7 @@ async def write_fleet(
     upstreams = _upstreams(config, cluster_id, servers)
     if not run.mode.dry_run:
         # The servers' URLs can contain secrets, so the folder must be private.
-        config.data.mkdir(mode=0o700, exist_ok=True)
+        make_folder(config.data, 0o700)
         fleet_file.put_all(config.fleet, quotes.values(), upstreams.values())
 
 

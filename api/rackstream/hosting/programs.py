@@ -9,9 +9,11 @@ from pathlib import Path
 from typing import Final
 from urllib.parse import urlsplit
 
+from rackstream.access import health
 from rackstream.chain import deployments
+from rackstream.features.clusters.gpu_differences import agents_of
 from rackstream.hosting.config import SERVICES, Config, read, variable_of
-from rackstream.hosting.keystores import keystore_of, newest_of
+from rackstream.hosting.keystores import find_address, keystore_of, newest_of
 from rackstream.hosting.postgres import Postgres
 from rackstream.kit.cli.accounts import password_file_of
 from rackstream.kit.processes import Program, is_answering
@@ -27,14 +29,13 @@ _FROM_THE_CLOCK: Final = ("first_sequence", "silent_until_ms")
 
 def urls_of(config: Config) -> dict[str, str]:
     """Return the local URL of each service that has a port."""
-    return {
-        name: _url(config, name) for name in config.services if setting_of(config, name, "port")
-    }
+    names = config.services_with("port")
+    return {name: _url(config, name) for name in names if setting_of(config, name, "port")}
 
 
 def embedded(config: Config) -> list[str]:
     """List the services whose database is in the machine's own PostgreSQL."""
-    names = (name for name in config.services if name != "agent")
+    names = config.services_with("database_url")
     return [name for name in names if not setting_of(config, name, "database_url")]
 
 
@@ -45,6 +46,20 @@ def postgres_of(config: Config) -> Postgres:
 def token_file(config: Config) -> Path:
     """Return the file with the admission service's token."""
     return config.path.parent / setting_of(config, "admissions", "token_file")
+
+
+def access_folder(config: Config) -> Path:
+    return config.path.parent / setting_of(config, "access", "data_dir")
+
+
+def leasable_gpus(config: Config) -> list[str]:
+    """List the UUIDs of the GPUs to which this machine admits lessees: by default, its agent's."""
+    if stated := setting_of(config, "access", "gpus"):
+        return stated.replace(",", " ").split()
+    agents = agents_of(config.gpus)
+    if len(agents) > 1:
+        agents &= set(map(find_address, config.keys.rglob("agent*.json")))
+    return [gpu.uuid for gpu in config.gpus if gpu.agent in agents]
 
 
 def adopt_settings(path: Path, module: str) -> None:
@@ -68,6 +83,8 @@ def program_of(config: Config, name: str, database_url: str | None) -> Program:
     variables = {variable_of(name, setting): value for setting, value in settings.items()}
 
     def is_ready() -> bool:
+        if name == "access":
+            return health.read(access_folder(config)) is not None
         # A service without a port cannot be asked.
         return name not in urls or is_answering(f"{urls[name]}/livez")
 
@@ -132,6 +149,8 @@ def _derived(config: Config, name: str, urls: dict[str, str]) -> dict[str, str]:
         settings["cors_origins"] = ",".join(origins)
     if name == "web" and "gateway" in urls:
         settings["gateway_url"] = public["gateway"]
+    if name == "access":
+        settings["gpus"] = ",".join(leasable_gpus(config))
     if name == "keeper" and config.platform is None:
         settings["turn_s"] = "0"
     settings |= _source_settings(config, config.services[name].get("source"))
@@ -171,8 +190,8 @@ def _page_origins(config: Config, public: dict[str, str]) -> list[str]:
 
 def setting_of(config: Config, name: str, setting: str) -> str:
     """Return a service's effective setting: from the environment, the file or the default."""
-    default = SERVICES[name].settings.model_fields[setting].default
-    default_text = "" if default is None else str(default)
+    field = SERVICES[name].settings.model_fields[setting]
+    default_text = "" if field.is_required() or field.default is None else str(field.default)
     stated = config.services.get(name, {}).get(setting, default_text)
     return os.environ.get(variable_of(name, setting), stated)
 

@@ -50,6 +50,7 @@ from rackstream.kit.cli import accounts
 from rackstream.kit.cli.accounts import address_in, find_signer
 from rackstream.kit.cli.run import Mode, Run, ask_to_sign
 from rackstream.kit.processes import free_ports
+from rackstream.ownership import make_file, make_folder
 from rackstream.store.database import Database
 from rackstream.store.voucher_collections import CollectionStore
 from rackstream.types import UINT256_MAX, Address
@@ -337,6 +338,8 @@ async def _collect(run: Run, config: Config, seconds: int) -> int:
             await database.migrate()
             store = CollectionStore(database)
             if seconds and await _can_collect(run, config, store):
+                make_folder(gateway.log.parent)
+                make_file(gateway.log)
                 gateway.launch()
                 for _ in range(seconds):
                     if not (gateway.is_alive() and await _can_collect(run, config, store)):

@@ -16,7 +16,7 @@ from typing import Any, Final, Literal
 
 from pydantic.alias_generators import to_camel
 
-from rackstream.chain import deployments
+from rackstream.chain import deployments, roles
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.views import text_of
 from rackstream.config_files import read_table, read_text
@@ -29,6 +29,7 @@ from rackstream.features.clusters.gpu_models import find_gpu_model
 from rackstream.features.clusters.spec_changes import spec_at
 from rackstream.features.clusters.template import cluster_lines, line, self_contained, table_lines
 from rackstream.features.platform.joining import join
+from rackstream.features.platform.reader import members_of
 from rackstream.features.platform.rollout import ROLES
 from rackstream.fleet.model_servers import ModelServer, discover
 from rackstream.formatting import coins, counted, price
@@ -40,6 +41,7 @@ from rackstream.hosting.gpus.gpu_changes import node_steps
 from rackstream.hosting.hardware import Hardware
 from rackstream.hosting.keystores import ensure_key, write_private
 from rackstream.hosting.own_platform import require_test_network
+from rackstream.hosting.parties import describe_other_operator
 from rackstream.kit.cli import accounts, profiles
 from rackstream.kit.cli.connection import Connection, chain_id_of, node_urls, open_platform
 from rackstream.kit.cli.needs import Check
@@ -132,6 +134,7 @@ class _Chain:
     gpu_model: str | None
     max_watts: int | None
     apply_url: str | None
+    operators: Sequence[Address]
 
     @property
     def is_attested(self) -> bool:
@@ -247,6 +250,8 @@ def _print_next_steps(
     needs = {purpose: amount * chain.wei_per_gas for purpose, amount in needed_gas.items()}
     needs["refills"] = _weekly_cap_wei(answers, chain)
     total_with_margin = sum(needs.values()) * 5 // 4
+    if chain.operators and owner not in chain.operators:
+        say(f"\nwarning: {describe_other_operator(owner, chain.operators)}")
     say(f"\nSend {coins(total_with_margin)} coins (ETH) on chain {chain.chain_id} to {owner}.")
     say("It passes the services their part. At today's gas price:")
     for purpose, wei in needs.items():
@@ -300,11 +305,13 @@ async def _ask_chain(answers: Answers, folder: Path, say: Callable[[str], None])
     try:
         gpu_model = None
         max_watts = None
+        operators = []
         if cluster_id := answers.cluster_id:
             await platform.cluster(cluster_id)
             spec = await spec_at(platform, cluster_id, UINT32_MAX)
             gpu_model = text_of(bytes(spec["gpuModel"]))
             max_watts = int(spec["gpuMaxPowerWatts"])
+            operators = await members_of(platform, roles.over(roles.OPERATOR, cluster_id))
         elif platform.deployment.find("ClusterRegistry") is not None:
             cluster_id = await platform.registry.cluster_count() + 1
         return _Chain(
@@ -316,6 +323,7 @@ async def _ask_chain(answers: Answers, folder: Path, say: Callable[[str], None])
             gpu_model=gpu_model,
             max_watts=max_watts,
             apply_url=apply_url,
+            operators=operators,
         )
     finally:
         await platform.client.close()

@@ -34,7 +34,7 @@ from rackstream.hosting.keystores import (
     newest_of,
 )
 from rackstream.hosting.own_platform import have_dollars, is_revoked
-from rackstream.hosting.parties import have_bond, reporter_set_steps
+from rackstream.hosting.parties import describe_exit, have_bond, reporter_set_steps
 from rackstream.kit.cli.accounts import address_in, find_signer
 from rackstream.kit.cli.run import Run
 from rackstream.types import Address
@@ -130,6 +130,8 @@ async def _pending_key_steps(run: Run, config: Config, key: str) -> list[str]:
     platform = run.platform
     owner = run.address
     operator = await read_operator(platform, owner)
+    if step := describe_exit(config, operator):
+        return [step]
     active_at = operator.next_key_at
     if not active_at:
         reporter_set = await read_set(platform)

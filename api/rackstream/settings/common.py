@@ -18,11 +18,11 @@ from pydantic import (
 )
 from pydantic_settings import BaseSettings, NoDecode, SettingsConfigDict
 
-from rackstream.database_url import parse_database_url
 from rackstream.domain.signing.codec import parse_address, parse_uint
 from rackstream.domain.signing.signatures import Signer
 from rackstream.errors import ConfigurationError, InvalidInput, Malformed
 from rackstream.keys import open_key
+from rackstream.settings.database_url import parse_database_url
 from rackstream.types import LOCAL_CHAIN_ID, UINT32_MAX, UINT64_MAX, Address, Epoch
 
 _ORIGIN: Final = re.compile(r"[a-z][a-z0-9+.-]*://[^/?#@\sA-Z]+")

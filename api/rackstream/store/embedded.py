@@ -8,8 +8,9 @@ of the code treats both alike.
 - The server listens only on a Unix socket and trusts local connections.
 - Durability settings have PostgreSQL's defaults: a committed transaction survives a crash.
 - The server keeps running after the process that started it has ended, unless `stop` is called.
-- PostgreSQL refuses to run as root. So under root, this module creates the system user `pgserver`,
-  and lets that user traverse the folders above the data and the programs.
+- PostgreSQL refuses to run as root. So root runs it as the owner of the data. For root's own data,
+  this module creates the system user `pgserver`. Either user is allowed to traverse the folders
+  above the data and the programs.
 """
 
 from __future__ import annotations
@@ -36,6 +37,7 @@ import psycopg
 
 from rackstream.deadline import Deadline
 from rackstream.errors import ConfigurationError
+from rackstream.ownership import make_folder
 from rackstream.store.postgres_programs import Programs
 
 # A socket's path has at most 103 bytes on macOS, and PostgreSQL reads its folder as a list.
@@ -90,13 +92,13 @@ class EmbeddedPostgres:
 
         Raises ConfigurationError with PostgreSQL's own message.
         """
-        self.data_dir.mkdir(parents=True, exist_ok=True)
+        make_folder(self.data_dir)
         with _locked(self.data_dir):
             version = self.data_dir / _VERSION_FILE
             if version.exists() and not re.fullmatch(rb"\d{2,}\s*", version.read_bytes()):
                 raise ConfigurationError(f"{version} is damaged: restore the database's backup")
             self._drop_damaged_pid_file()
-            programs = Programs.choose(int(version.read_text()) if version.exists() else None)
+            programs = Programs.choose(version)
             programs.give_folder(self.data_dir)
             if not version.exists():
                 self._create(programs)

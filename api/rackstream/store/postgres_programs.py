@@ -6,7 +6,6 @@ import os
 import pwd
 import re
 import shutil
-import stat
 import subprocess
 from dataclasses import dataclass
 from importlib.util import find_spec
@@ -15,6 +14,7 @@ from tempfile import TemporaryDirectory
 from typing import Final, Self
 
 from rackstream.errors import ConfigurationError
+from rackstream.ownership import Owner, give, owner_for
 
 MIN_MAJOR: Final = 14
 """The oldest major version of PostgreSQL that the services support."""
@@ -40,24 +40,29 @@ class Programs:
     """The programs in `folder`. `user` runs them; None is the current user."""
 
     folder: Path
-    user: str | None
+    user: Owner | None
 
     @classmethod
-    def choose(cls, major: int | None) -> Self:
-        """Choose programs for data of a major version, or for new data."""
-        user = _unprivileged_user() if os.geteuid() == 0 else None
+    def choose(cls, version_file: Path) -> Self:
+        """Choose programs for the data that has this version file, or for new data."""
+        major = int(version_file.read_text()) if version_file.exists() else None
+        user = None
+        if os.geteuid() == 0:
+            owner = Owner.of(version_file) or owner_for(version_file)
+            user = owner if owner and owner.uid != 0 else _unprivileged_user()
         if folder := find_programs(major, user=user):
             return cls(folder, user)
         folder = wheel_programs(major)
         if user:
-            _let_others_read(folder.parent)
+            _let_read(user, folder.parent)
         return cls(folder, user)
 
     def give_folder(self, folder: Path) -> None:
         """Make the programs' user the owner of a folder."""
         if self.user:
-            _let_others_traverse(folder)
-            shutil.chown(folder, self.user, pwd.getpwnam(self.user).pw_gid)
+            _let_traverse(self.user, folder)
+            if folder.stat().st_uid != self.user.uid:
+                give(folder, self.user)
 
     def initdb(self, data: Path, *, is_flushed: bool) -> None:
         """Fill an empty data folder. The user's locale is ignored, as it may not be installed."""
@@ -98,9 +103,9 @@ class Programs:
             executable=self.folder / program,
             env={**os.environ, "PATH": path, "PGDATA": str(data), "LC_ALL": "C", "TZ": "UTC"},
             cwd=data,
-            user=self.user,
             capture_output=True,
             errors="replace",
+            **(self.user.process_options if self.user else {}),
         )
         if done.returncode:
             raise ConfigurationError(f"PostgreSQL failed in {data}: {done.stderr.strip()}")
@@ -117,7 +122,7 @@ def wheel_programs(major: int | None = None) -> Path:
     return Path(package.origin).resolve().with_name(name) / "bin"
 
 
-def _unprivileged_user() -> str:
+def _unprivileged_user() -> Owner:
     """Return the user that runs PostgreSQL for root, and create it if necessary."""
     useradd = shutil.which("useradd") or shutil.which("/usr/sbin/useradd")
     if useradd and not _is_user(_USER_FOR_ROOT):
@@ -127,7 +132,8 @@ def _unprivileged_user() -> str:
             f"PostgreSQL does not run as root: use another user, or create the system user"
             f" {_USER_FOR_ROOT!r}"
         )
-    return _USER_FOR_ROOT
+    entry = pwd.getpwnam(_USER_FOR_ROOT)
+    return Owner(entry.pw_uid, entry.pw_gid)
 
 
 def _is_user(name: str) -> bool:
@@ -138,25 +144,25 @@ def _is_user(name: str) -> bool:
     return True
 
 
-def _let_others_traverse(path: Path) -> None:
+def _let_traverse(user: Owner, path: Path) -> None:
     for parent in path.parents:
-        _add_permissions(parent, stat.S_IXGRP | stat.S_IXOTH)
+        _allow(user, parent, os.X_OK)
 
 
-def _let_others_read(folder: Path) -> None:
-    _let_others_traverse(folder)
+def _let_read(user: Owner, folder: Path) -> None:
+    _let_traverse(user, folder)
     for path in (folder, *folder.rglob("*")):
-        _add_permissions(path, 0o055 if os.access(path, os.X_OK) else 0o044)
+        _allow(user, path, os.R_OK | os.X_OK if os.access(path, os.X_OK) else os.R_OK)
 
 
-def _add_permissions(path: Path, bits: int) -> None:
-    mode = path.stat().st_mode
-    if mode | bits != mode:
-        path.chmod(mode | bits)
+def _allow(user: Owner, path: Path, access: int) -> None:
+    """If the user lacks an access to a file, give it to the file's group and to all others."""
+    if not user.may(path, access):
+        path.chmod(path.stat().st_mode | access << 3 | access)
 
 
 def find_programs(
-    major: int | None = None, *, user: str | None = None, root: Path = Path("/")
+    major: int | None = None, *, user: Owner | None = None, root: Path = Path("/")
 ) -> Path | None:
     """The folder of the newest installed PostgreSQL server; None if there is none.
 
@@ -179,7 +185,7 @@ def find_programs(
     return found[newest] if newest >= MIN_MAJOR else None
 
 
-def _version(folder: Path, user: str | None) -> int | None:
+def _version(folder: Path, user: Owner | None) -> int | None:
     """The major version of the programs in a folder; None if some are missing, or the user cannot
     run them.
     """
@@ -191,8 +197,8 @@ def _version(folder: Path, user: str | None) -> int | None:
             capture_output=True,
             text=True,
             timeout=120,
-            user=user,
             cwd="/",
+            **(user.process_options if user else {}),
         ).stdout
     except (OSError, subprocess.SubprocessError):
         return None

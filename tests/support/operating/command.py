@@ -3,6 +3,7 @@
 `serve` forks its services too. tests/integration/commands/test_live.py starts them as users do.
 `audit` gets threads, because each process of its pool would import the code again.
 With RACKSTREAM_LIE, its reporter is the dishonest one of tests/support/measuring/liar.py.
+With TEST_USER, it runs as that user, in a new interpreter, which has read sitecustomize.
 """
 
 import os
@@ -29,7 +30,12 @@ def program(*, name, command, launcher, **options):
 
 
 if __name__ == "__main__":
-    runpy.run_module("tests.support.operating.sitecustomize")
+    if user := int(os.environ.get("TEST_USER", 0)):
+        os.setgroups([])
+        os.setgid(user)
+        os.setuid(user)
+    else:
+        runpy.run_module("tests.support.operating.sitecustomize")
     audit.ProcessPoolExecutor = lambda count, _: ThreadPoolExecutor(count)
     with ExitStack() as stack:
         if sys.argv[1:] == ["serve"]:

@@ -14,9 +14,11 @@ from contextlib import ExitStack, suppress
 from pathlib import Path
 
 import httpx
+import psutil
 
 from rackstream.kit.processes import Program, is_listening, service_environment
 from tests.support.gateway.ngram import NgramProcess
+from tests.support.operating import ordinary_user
 from tests.support.operating.hosted import Hosted
 from tests.support.servers.forked import ForkedProgram, run_forked
 from tests.support.servers.ports import standing_ports
@@ -42,6 +44,7 @@ class Machine(ExitStack):
         self.forks, self.python = forks, sys.executable
         self.seconds_ahead, self._chain_type = 0, chain_type
         self.serve: Program | None = None
+        self._as_user: tuple[str, dict[str, str]] | None = None
 
     def __enter__(self) -> Machine:
         (port,) = standing_ports(1)
@@ -148,7 +151,43 @@ class Machine(ExitStack):
         program, *arguments = SERVE.split()
         command = [self.python, "-m", _FORKED if self.forks else program, *arguments]
         kind = ForkedProgram if self.forks else Program
-        self._launch(kind, command, self.environment, self.folder)
+        if self._as_user and self.folder.stat().st_uid == ordinary_user.NOBODY:
+            python, environment = self._as_user
+            self._launch(Program, [python, *command[1:]], environment, self.folder)
+        else:
+            self._launch(kind, command, self.environment, self.folder)
+
+    def give_to_user(self) -> bool:
+        """From the next start on, an ordinary user runs `serve`, and root the other commands.
+        Return False if the tests do not run as root, or if no other user can run Python."""
+        if not ordinary_user.IS_ROOT or (python := ordinary_user.find_python()) is None:
+            return False
+        home = self.root / "user"
+        home.mkdir()
+        ordinary_user.hand_over(home)
+        ordinary_user.hand_over(self.folder)
+        code = (HERE.parents[2] / "api", HERE.parents[1], Path(sysconfig.get_path("purelib")))
+        api, tests, packages = (ordinary_user.readable(part, home / part.name) for part in code)
+        paths = (tests / HERE.relative_to(HERE.parents[1]), tests.parent, api, packages)
+        environment = {
+            name: value for name, value in self.environment.items() if not name.startswith("XDG_")
+        }
+        environment["HOME"] = str(home)
+        environment["PYTHONPATH"] = os.pathsep.join(map(str, paths))
+        environment["TEST_USER"] = str(ordinary_user.NOBODY)
+        self._as_user = python, environment
+        return True
+
+    def power_off(self) -> None:
+        """Kill `serve`, its services and its database at once."""
+        database = int((self.folder / "var/postgres/postmaster.pid").read_text().split()[0])
+        parents = [psutil.Process(self.serve.pid), psutil.Process(database)]
+        processes = [*parents, *(child for each in parents for child in each.children(True))]
+        for process in processes:
+            with suppress(psutil.NoSuchProcess):
+                process.kill()
+        self.stop()
+        psutil.wait_procs(processes, 60)
 
     def _launch(self, kind: type[Program], command: list, environment: dict, folder: Path) -> None:
         self.serve = kind("serve", command, environment, self.root / "serve.log", bool, 0, folder)
@@ -239,8 +278,13 @@ class Machine(ExitStack):
 
     def problems(self) -> dict[str, str]:
         """The problems that `status` names, by subject."""
-        status = json.loads(self.run("rackstream status --json", (0, 1)))
-        return {one["subject"]: one["text"] for one in status["checks"] if one["remedy"]}
+        return {one["subject"]: one["text"] for one in self._checks() if one["remedy"]}
+
+    def remedies(self) -> dict[str, str]:
+        return {one["subject"]: one["remedy"] for one in self._checks() if one["remedy"]}
+
+    def _checks(self) -> list[dict]:
+        return json.loads(self.run("rackstream status --json", (0, 1)))["checks"]
 
     def buy(self, key: str | None = None) -> httpx.Response | None:
         """A paid request; None if the gateway or the API key is not there."""

@@ -241,3 +241,13 @@ def test_init__damaged_file__is_refused(machine):
     (machine.folder / "state").write_text("{")
     with pytest.raises(ConfigurationError, match="damaged"):
         machine.restart()
+
+
+async def test_failures__hook_fails_and_then_works__name_the_lease_meanwhile(machine):
+    machine.break_hook("open")
+    await machine.apply(MIRAS_LEASE)
+    assert machine.runner.failures == {1: "exit status 1"}
+
+    machine.repair_hook("open")
+    await machine.apply(MIRAS_LEASE)
+    assert machine.runner.failures == {}

@@ -12,6 +12,7 @@ import pytest
 from rackstream.chain.deployments import Deployment
 from rackstream.concurrency import cancel
 from rackstream.errors import InvalidInput
+from rackstream.formatting import utc
 from rackstream.gateway.metrics import Metrics
 from rackstream.hosting import config, scaffold, status
 from rackstream.hosting.alarms import Alarms, check_messages
@@ -198,6 +199,71 @@ def test_uptime__good_then_dead_then_good_hour__is_good_then_bad_then_a_remark(
     assert verdict_after(good_hour, number=0) == Verdict.GOOD
     assert verdict_after(dead_hour, number=1) == Verdict.BAD
     assert verdict_after(good_hour, number=2) == Verdict.NOTED
+
+
+@pytest.mark.parametrize(
+    "state", [{"failures": ["no GPU was posted as up"]}, {"missing": ["no GPU was posted as up"]}]
+)
+def test_agent__posts_have_stopped__leads_to_their_sender_and_not_to_agent_check(file, state):
+    answer = {"isReady": False, "agent": file.gpus.gpus[0].agent, "gpus": 1}
+    answer |= {"failures": [], "missing": [], "unproven": [], **state}
+    with Webhook(lambda: json.dumps(answer)) as agent:
+        pushed = with_only_service(file, "agent", agent, source="push")
+        said = "\n".join(map(str, run_check(machine.check_machine, pushed)))
+
+    assert "check what posts the readings" in said
+    assert "agent check" not in said
+
+
+def test_gpus__another_has_taken_a_listed_ones_place__advise_its_replacement(file, monkeypatch):
+    (gpu,) = file.gpus
+    monkeypatch.setattr(type(gpu), "in_service", lambda *_: True)
+    answer = {"isReady": True, "agent": gpu.agent, "gpus": 1, "failures": [], "unproven": []}
+    answer |= {"missing": ["is new"], "unregistered": {"GPU-b": "is new"}}
+    with Webhook(lambda: json.dumps(answer)) as agent:
+        findings = run_check(machine.check_machine, with_only_service(file, "agent", agent))
+
+    assert "`rackstream apply --replace-gpu OLD GPU-b`" in "".join(map(str, findings))
+
+
+def test_reporter__has_asked_for_its_bond__status_and_apply_name_the_withdrawal(
+    file, dispute_setup
+):
+    joining = f"--rpc-url {file.rpc_url} --platform {file.platform} --reporter http://127.0.0.1:1"
+    path = file.path.with_name("reporter") / "rackstream.toml"
+    path.parent.mkdir()
+    run(f"init --as reporter --url http://127.0.0.1:2 --account TEST::0 --file {path} {joining}")
+    for line in ("dev mint --to TEST::0 --dollars 10000", f"apply --file {path}"):
+        assert run(line).exit_code == 0
+    assert run("reporter bond leave").exit_code == 0
+    state = {"isReady": False, "failures": {"registered": "is not in the set"}}
+    pages = iter([json.dumps(state), ""])
+
+    with Webhook(lambda: next(pages)) as reporter:
+        leaving = with_only_service(config.read(path), "reporter", reporter)
+        problem, *_ = run_check(machine.check_machine, leaving)
+
+    exit_at = dispute_setup.system.reporter_registry.reporter(ape.accounts.test_accounts[0]).exitAt
+    assert f"From {utc(exit_at)} on, run `rackstream reporter bond withdraw`" in problem.remedy
+    assert problem.remedy in run(f"apply --file {path}").output
+
+
+def test_init__cluster_of_another_operator__names_it_and_the_missing_option(file, operator):
+    joining = f"--rpc-url {file.rpc_url} --platform {file.platform} --reporter http://127.0.0.1:1"
+    advice = f"That is {operator}. If it is your account, run `rackstream init` again"
+
+    def init(name, options=""):
+        path = file.path.with_name(name) / "rackstream.toml"
+        path.parent.mkdir()
+        return path, run(f"init --cluster 1 --file {path} {joining} {options}").output
+
+    path, said = init("without")
+    assert advice in said
+    assert advice in run(f"apply --file {path}").output
+
+    path, said = init("with", f"--account TEST::{operator.index}")
+    assert "is not the cluster's operator" not in said
+    assert "Send gpus.json to the issuer" in run(f"apply --file {path}").output
 
 
 def test_samples__rejected_by_a_reporter__fail_the_check(file):

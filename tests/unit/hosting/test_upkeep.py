@@ -7,12 +7,14 @@ import re
 import shutil
 import tarfile
 from dataclasses import replace
+from decimal import Decimal
 
 import pytest
 from ape import chain
 
 from rackstream.chain import roles
-from rackstream.hosting import backup, config, damage, gas, programs, serve, status
+from rackstream.hosting import backup, config, gas, programs, serve, status
+from rackstream.hosting.checks import damage
 from rackstream.hosting.keystores import ensure_key
 from rackstream.hosting.postgres import DatabaseFailure
 from tests.support.cli.hosting import edit, run
@@ -69,6 +71,36 @@ def test_refill_by_itself__drained_again_and_again__stops_at_the_weekly_cap(file
     chain.provider.set_balance(old, 0)
     assert drain_and_get_refill(file, "reporter-next") == refill_wei
     assert chain.provider.get_balance(old) == 0
+
+
+def test_apply__owner_cannot_fill_the_gas_account__repairs_and_names_the_missing_eth(file):
+    """The gas account lacks 5 ETH, and the keeper a week's gas. The owner has 1 ETH."""
+    edit(file.path, 'weeklyCap = "0.004"', 'weeklyCap = "5"')
+    (file.data / "logs").mkdir()
+    owner, keeper, account = (ensure_key(file.keys, name) for name in ("owner", "keeper", "gas"))
+    for address, wei in ((owner, 10**18), (keeper, 0), (account, 0)):
+        chain.provider.set_balance(address, wei)
+
+    result = run("apply --yes --replace-gpu GPU-a GPU-b")
+
+    assert result.exit_code == 1
+    assert "gpuSetRoot" in run("cluster spec view 1").output
+    assert chain.provider.get_balance(keeper) > 0
+    (missing,) = re.findall(r"send it ([\d.]+) ETH", result.output)
+    held = chain.provider.get_balance(owner)
+    chain.provider.set_balance(owner, held + int(Decimal(missing).scaleb(18)))
+    assert run("apply --yes").exit_code == 0
+    assert chain.provider.get_balance(account) == 5 * 10**18
+
+
+def test_apply__top_up_would_take_the_owners_last_eth__repairs_first(file):
+    (file.data / "logs").mkdir()
+    chain.provider.set_balance(ensure_key(file.keys, "gas"), 0)
+    chain.provider.set_balance(ensure_key(file.keys, "owner"), file.weekly_cap_wei + 5 * 10**13)
+
+    run("apply --yes --replace-gpu GPU-a GPU-b")
+
+    assert "gpuSetRoot" in run("cluster spec view 1").output
 
 
 def test_restore__elsewhere_after_a_replacement__leaves_that_key_out(file, tmp_path, monkeypatch):

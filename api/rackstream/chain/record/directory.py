@@ -45,6 +45,7 @@ from rackstream.errors import (
     reason_of,
 )
 from rackstream.limited_http import AsyncLimitedClient
+from rackstream.ownership import acted_for, make_folder
 from rackstream.redaction import host_of
 from rackstream.types import Address
 
@@ -73,8 +74,13 @@ def file_url(url: str) -> str:
 
 
 def path_of(chain_id: int, oracle: Address) -> Path:
-    """Return the file in which this user keeps a platform's announcements."""
-    return user_data_path("rackstream") / "services" / f"{chain_id}-{oracle}.json"
+    """Return the file in which this user keeps a platform's announcements. Root uses that of the
+    user for whom it acts, whose pages publish them."""
+    folder = user_data_path("rackstream")
+    owner = acted_for()
+    if owner and owner.home and folder.is_relative_to(Path.home()):
+        folder = owner.home / folder.relative_to(Path.home())
+    return folder / "services" / f"{chain_id}-{oracle}.json"
 
 
 class Directory:
@@ -262,7 +268,7 @@ class Directory:
         self._keep(announcements)
         text = json.dumps({"services": [entry.to_json() for entry in self.stored()]})
         try:
-            self._path.parent.mkdir(parents=True, exist_ok=True)
+            make_folder(self._path.parent)
             write_atomically(self._path, text.encode(), 0o600)
         except OSError as error:
             _log.warning("the platform's URLs are kept in memory only", reason=str(error))

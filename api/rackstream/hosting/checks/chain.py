@@ -23,7 +23,7 @@ from rackstream.features.notices.reader import NoticeReader
 from rackstream.formatting import coins, percent, utc
 from rackstream.hosting import gas
 from rackstream.hosting.checks.keys import check_replaced_keys, has_replaced_keys
-from rackstream.hosting.checks.machine import REMEDIES
+from rackstream.hosting.checks.machine import REMEDIES, diagnosis
 from rackstream.hosting.config import Config
 from rackstream.hosting.gpus import repairs
 from rackstream.hosting.keystores import keystore_of
@@ -155,7 +155,8 @@ async def _uptime(config: Config, platform: Platform) -> list[Finding]:
         return [unchecked("uptime", "the last reported hour has no measured GPUs")]
     text += f", and {percent(hour.busy_gpu_seconds, hour.contracted_gpu_seconds)} was busy"
     if is_down(hour):
-        return [bad("uptime", text, "`rackstream agent check`. The next good hour clears this")]
+        remedy = f"{diagnosis(config, 'agent')}. The next good hour clears this"
+        return [bad("uptime", text, remedy)]
     is_good = all(100 * part >= _GOOD_PERCENT * whole for part, whole in periods.values())
     if is_good:
         return [good("uptime", text)]

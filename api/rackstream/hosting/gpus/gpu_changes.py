@@ -70,10 +70,12 @@ class ChangedList:
         return replace(self, gpus=GpuSet(ClusterId(cluster_id), self.gpus))
 
     def save(self, config: Config) -> None:
-        """Write the manifest, and rename the replaced GPUs in `[[sell]]`."""
+        """Write the manifest, and rename the replaced GPUs in `[[sell]]` and `[access]`."""
         if self.gpus != config.gpus:
             gpu_lists.save(config, self.gpus, self.models)
-        if any(uuid in self.successors for sale in config.sales for uuid in sale.gpus):
+        named = [uuid for sale in config.sales for uuid in sale.gpus]
+        named += config.services.get("access", {}).get("gpus", "").split(",")
+        if any(uuid in self.successors for uuid in named):
             text = _QUOTED.sub(
                 lambda found: self.successors.get(found[0], found[0]), read_text(config.path)
             )

@@ -29,6 +29,7 @@ from rackstream.hosting.config import Config, read
 from rackstream.hosting.gpus.old_issuer import find_old_issuer
 from rackstream.kit.cli.accounts import address_in
 from rackstream.kit.cli.run import Run
+from rackstream.ownership import make_folder
 from rackstream.types import UINT32_MAX, Address, ClusterId
 
 RESTORED_FILE: Final = "gpus-restored"
@@ -56,8 +57,8 @@ async def all_reporter_urls(platform: Platform, config: Config) -> list[str]:
 
 def keep(config: Config, gpus: GpuSet) -> None:
     """Keep a copy of a list."""
-    config.data.mkdir(mode=0o700, exist_ok=True)
-    config.replaced_manifests.mkdir(exist_ok=True)
+    make_folder(config.data, 0o700)
+    make_folder(config.replaced_manifests)
     if not (path := _copy_path(config, gpus.root)).exists():
         gpu_manifests.write(path, gpus)
 

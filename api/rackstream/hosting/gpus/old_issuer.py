@@ -23,6 +23,7 @@ from rackstream.hosting.config import Config
 from rackstream.hosting.keystores import REPLACED
 from rackstream.kit.cli import accounts
 from rackstream.kit.cli.run import Run
+from rackstream.ownership import make_file, make_folder
 from rackstream.types import Address
 
 FORMER_OWNERS_FILE: Final = "former-owners"
@@ -34,8 +35,8 @@ _STEP_GAS: Final = 500_000
 
 def remember_owner(config: Config) -> None:
     """Note the alias of an account that is being replaced."""
-    config.data.mkdir(mode=0o700, exist_ok=True)
-    with (config.data / FORMER_OWNERS_FILE).open("a", encoding="utf-8") as file:
+    make_folder(config.data, 0o700)
+    with make_file(config.data / FORMER_OWNERS_FILE).open("a", encoding="utf-8") as file:
         file.write(f"{config.connection.account}\n")
 
 

@@ -219,6 +219,21 @@ def test_schedule__log_of_replacements__one_change_and_later_lines_wait(
     assert uuids_in(manifest) == {"d", "e"}
 
 
+def test_schedule__first_list_after_a_change_of_operator__warns_if_it_keeps_the_old_keys(
+    terminal, cluster_id, manifest, issuer, customer
+):
+    line = f"cluster spec schedule {cluster_id} --gpus {manifest} --replace b d"
+    warning = f"keeps keys from before {customer} became the operator: {AGENT}"
+    assert "keeps keys" not in terminal.run(f"{line} --dry-run", issuer).stderr
+
+    terminal.ok(f"cluster appoint {cluster_id} --power operator --who {customer}", issuer)
+    assert warning in terminal.run(line.replace("b d", "a c"), issuer).stderr
+
+    # Later repairs draw no warning.
+    chain.mine(deltatime=3 * 3_600)
+    assert "keeps keys" not in terminal.run(line, issuer).stderr
+
+
 def test_schedule__replacement__changes_chain_and_manifest_once(
     terminal, cluster_id, manifest, issuer
 ):

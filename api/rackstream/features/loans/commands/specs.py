@@ -20,6 +20,7 @@ from rackstream.features.clusters.commands import (
 from rackstream.kit.cli.options import InputFile, UtcTime, cluster_argument
 
 if TYPE_CHECKING:
+    from rackstream.domain.telemetry.gpu_set import GpuSet
     from rackstream.features.clusters.spec_changes import Change
     from rackstream.kit.cli.run import Run
 
@@ -127,7 +128,8 @@ async def wanted_change(
     reporter: str | None,
 ) -> Change:
     """Build the specification change from the options of `spec schedule`."""
-    from rackstream.features.clusters import gpu_manifests, spec_changes
+    from rackstream.features.clusters import gpu_manifests, handover, spec_changes
+    from rackstream.features.clusters.gpu_differences import describe_difference
 
     if manifest is None and (pairs or reporter):
         raise click.UsageError("--replace and --reporter need --gpus")
@@ -149,28 +151,30 @@ async def wanted_change(
         return change
     if await spec_changes.was_registered(run.platform, change.gpus):
         run.warn("warning: this list was replaced once. Check that it brings no stolen key back.")
-    return replace(change, gpu_lines=await _gpu_lines(run, change, reporter))
+    if (before := await _gpus_before(run, change, reporter)) is None:
+        hint = "To see which GPUs and keys come and go, name a --reporter that has the old list."
+        return replace(change, gpu_lines=[hint])
+    for warning in await handover.warn_of_kept_keys(run.platform, before, change.gpus):
+        run.warn(f"warning: {warning}")
+    return replace(change, gpu_lines=describe_difference(before, change.gpus))
 
 
-async def _gpu_lines(run: Run, change: Change, reporter: str | None) -> list[str]:
-    """Name the GPUs and keys that come and go. The chain has only the old list's root."""
+async def _gpus_before(run: Run, change: Change, reporter: str | None) -> GpuSet | None:
+    """Find the list that the change replaces. The chain has only its root."""
     from rackstream.domain.telemetry.epochs import epoch_at
     from rackstream.domain.telemetry.gpu_set import GpuSet
     from rackstream.errors import RackstreamError
     from rackstream.features.clusters import gpu_manifests
-    from rackstream.features.clusters.gpu_differences import describe_difference
     from rackstream.features.platform.joining import directory_of
 
     assert change.gpus is not None
     root = bytes(change.before["gpuSetRoot"])
     before = change.earlier_gpus if any(root) else GpuSet(change.gpus.cluster_id, ())
     if before is not None:
-        return describe_difference(before, change.gpus)
+        return before
     urls = [reporter] if reporter else []
     with suppress(RackstreamError):
         published = await directory_of(run.platform, run.connection).current("reporter")
         urls += [entry.url for entry in published]
     epoch = epoch_at(await run.platform.now())
-    if before := gpu_manifests.download_from_any(urls, change.cluster_id, epoch, root):
-        return describe_difference(before, change.gpus)
-    return ["To see which GPUs and keys come and go, name a --reporter that has the old list."]
+    return gpu_manifests.download_from_any(urls, change.cluster_id, epoch, root)

@@ -1,4 +1,4 @@
-"""Finds a machine's damaged or missing files, and names the remedy for each. It changes nothing."""
+"""Finds a machine's damaged, missing or inaccessible files, and names the remedy for each."""
 
 from __future__ import annotations
 
@@ -7,27 +7,43 @@ import os
 import shlex
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
+from itertools import islice
 from pathlib import Path
 from typing import Final
 
 from rackstream.chain import deployments
 from rackstream.config_files import is_damaged_json, read_table
-from rackstream.errors import InvalidInput, RackstreamError
+from rackstream.errors import ConfigurationError, InvalidInput, RackstreamError
 from rackstream.hosting.checks.machine import BACKUP_FILE
 from rackstream.hosting.gas import REFILLS_FILE
 from rackstream.hosting.keystores import NEXT, OWNERS_PASSWORD, damaged_key_files, write_private
+from rackstream.hosting.permissions import DATABASE, closed_files, describe_repair
 from rackstream.hosting.postgres import DatabaseFailure
 from rackstream.service.preflight.findings import Finding, bad, noted
 
 WHOLE_BACKUP_FILE: Final = "last-whole-backup"
+
+_MAX_CLOSED_FILES: Final = 10
 
 _OLDER_BACKUPS_FILE: Final = "older-backups.json"
 """For each file that the last backup lacks, the newest backup that has it."""
 
 
 def check_files(config_path: Path) -> Iterator[Finding]:
-    """A missing file is only noted, because its owner may keep it elsewhere."""
-    for file, remedy in _remedies(config_path):
+    """A missing file is only noted, because its owner may keep it elsewhere. So are wrong
+    permissions, unless they keep the services from their keys or their database."""
+    closed = closed_files(config_path)
+    remedies = {} if config_path in closed else dict(_remedies(config_path))
+    database = config_path.parent / DATABASE
+    for file, repair in islice(closed.items(), _MAX_CLOSED_FILES):
+        text = f"{file} has the wrong owner or permissions"
+        if file in (config_path, *remedies) or file.is_relative_to(database):
+            yield bad("files", text, repair)
+        else:
+            yield noted("files", f"{text}: {repair}")
+    for file, remedy in remedies.items():
+        if not closed.keys().isdisjoint([file, *file.parents]):
+            continue
         if file.exists():
             yield bad("files", f"{file} is damaged", remedy)
         else:
@@ -35,13 +51,27 @@ def check_files(config_path: Path) -> Iterator[Finding]:
 
 
 @contextmanager
-def naming_remedies(config_path: Path) -> Iterator[None]:
-    """Add the damaged files to the error of a failed command."""
+def naming_permissions(config_path: Path) -> Iterator[None]:
+    """Turn a denied access to a file into an error that names the repair."""
     try:
         yield
+    except PermissionError as error:
+        if not (name := error.filename2 or error.filename):
+            raise
+        repair = describe_repair(config_path, Path(name))
+        raise ConfigurationError(f"access to {name} is denied: {repair}") from error
+
+
+@contextmanager
+def naming_remedies(config_path: Path) -> Iterator[None]:
+    """Add the damaged and inaccessible files to the error of a failed command."""
+    try:
+        with naming_permissions(config_path):
+            yield
     except RackstreamError as error:
         lines = [error.message, *map(str, check_files(config_path))]
-        if isinstance(error, DatabaseFailure):
+        is_denied = isinstance(error.__cause__, PermissionError) or closed_files(config_path)
+        if isinstance(error, DatabaseFailure) and not is_denied:
             last = _noted_backup(config_path.parent, BACKUP_FILE)
             lines.append(f"If its files are damaged, run `{_restore(last)}`.")
         error.reword("\n".join(lines))
