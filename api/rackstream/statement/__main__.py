@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import sys
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -23,6 +24,7 @@ from rackstream.domain.signing.codec import parse_address
 from rackstream.errors import ConfigurationError, InvalidInput, RackstreamError
 from rackstream.features.portfolios.rate_file import find_rates
 from rackstream.formatting import counted, exact_dollars
+from rackstream.kit.cli.accounts import UnknownAccount, find_signer
 from rackstream.logs import redact_libraries
 from rackstream.service_command import load_settings, service_parser
 from rackstream.settings import StatementSettings
@@ -30,6 +32,7 @@ from rackstream.statement.all_holders import SUMMARY, Export
 from rackstream.statement.files import KINDS, kind_of, write, write_json
 from rackstream.statement.income_statement import IncomeStatement, parse_period
 from rackstream.statement.reader import StatementReader
+from rackstream.types import Address
 
 _Result = TypeVar("_Result")
 
@@ -38,7 +41,7 @@ def main() -> int:
     redact_libraries()
     parser = service_parser("statement", StatementSettings)
     whose = parser.add_mutually_exclusive_group(required=True)
-    whose.add_argument("--holder", help="the account's address")
+    whose.add_argument("--holder", help="the account's address or alias")
     whose.add_argument(
         "--all-holders", action="store_true", help="write all statements into the folder --out"
     )
@@ -78,7 +81,7 @@ def main() -> int:
             count = asyncio.run(_connected(settings, BatchingClient, export.write))
             print(f"{counted(count, 'statement')} and {SUMMARY} written to {export.folder}")
         else:
-            holder = parse_address(arguments.holder, "holder")
+            holder = _address_of(arguments.holder)
             kind = arguments.format or ("xlsx" if out is None else kind_of(out))
             reading = _connected(
                 settings,
@@ -91,6 +94,13 @@ def main() -> int:
         print(f"{parser.prog}: {error}", file=sys.stderr)
         return 2 if is_usage else 1
     return 0
+
+
+def _address_of(holder: str) -> Address:
+    if not holder.lower().startswith("0x"):
+        with suppress(UnknownAccount):
+            return find_signer(holder).address
+    return parse_address(holder, "holder")
 
 
 async def _connected(

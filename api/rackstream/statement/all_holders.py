@@ -83,7 +83,18 @@ class Export:
 
     async def _drafts(self, books: PeriodBooks, shares: dict[Address, list[Share]]) -> list[Draft]:
         lenders = await books.lent.lenders()
-        holders = {holder for holder, own in shares.items() if any(map(self._is_wanted, own))}
+        recoveries = await books.recoveries()
+        taxed = defaultdict[Address, set[Share]](set)
+        skipped = {}
+        for wallet, held in shares.items():
+            for share in held:
+                holder = recoveries.taxed(share.cluster_id, wallet)
+                taxed[holder].add(share)
+                if holder != wallet and self._is_wanted(share):
+                    skipped[wallet] = holder
+        for wallet, holder in sorted(skipped.items()):
+            self.say(f"Skipped {wallet}: it was lost, and replaced by {holder}.")
+        holders = {holder for holder, own in taxed.items() if any(map(self._is_wanted, own))}
         if books.pledged is not None:
             share_lenders, loan_wallets = await books.pledged.lenders_and_wallets()
             lenders |= share_lenders
@@ -93,7 +104,7 @@ class Export:
         async def draft_for(holder: Address) -> Draft | None:
             progress.advance()
             try:
-                draft = await books.draft(holder, shares[holder], lenders)
+                draft = await books.draft(holder, taxed[holder], lenders)
             except NotFound as lost:
                 self.say(f"Skipped {holder}: it was lost, and replaced by {lost.limit}.")
                 return None

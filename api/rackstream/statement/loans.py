@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Collection
+from collections.abc import Callable, Collection
 from typing import Final
 
 from rackstream.chain.abi import contract_abi
@@ -23,6 +23,9 @@ from rackstream.types import Address, ClusterId, Digest
 
 _WALLETS_KEPT: Final = 64
 
+OwnWallets = Callable[[ClusterId], set[Address]]
+"""Returns the wallets that a statement includes for a cluster."""
+
 
 class LoanPayouts:
     """Reads the payments that a lender received from loans to clusters, up to the block `to`."""
@@ -35,21 +38,23 @@ class LoanPayouts:
         self._block = to
         self._to = to.number
 
-    async def of(self, wallets: Collection[Address], period: Period) -> AsyncIterator[list[Payout]]:
-        """Yield the period's payments to these wallets, one list for each loan and wallet. Raises
-        MissingEvents."""
+    async def of(self, wallet: Address, period: Period) -> list[list[Payout]]:
+        """List the period's payments to a wallet, one list for each loan. Raises MissingEvents."""
+        lendings = await self._lendings_of(wallet)
+        return [self._payouts(loan, lending, period) for loan, lending in lendings]
+
+    async def transfers(
+        self, wallets: Collection[Address], own: OwnWallets, period: Period
+    ) -> list[Transfer]:
+        """List the vault shares that these wallets gave to others, or got from them."""
+        transfers = list[Transfer]()
         for wallet in sorted(wallets):
             for loan, lending in await self._lendings_of(wallet):
-                yield self._payouts(loan, lending, period)
-
-    async def transfers(self, wallets: Collection[Address], period: Period) -> list[Transfer]:
-        """List the vault shares that these wallets gave to others, or got from them."""
-        return [
-            transfer
-            for wallet in sorted(wallets)
-            for loan, lending in await self._lendings_of(wallet)
-            for transfer in transfers_of(period, loan, movements_of(wallets, lending.moves, ()))
-        ]
+                if wallet in (holders := own(loan.cluster_id)):
+                    transfers += transfers_of(
+                        period, loan, movements_of(holders, lending.moves, ())
+                    )
+        return transfers
 
     @cached(_WALLETS_KEPT)
     async def _lendings_of(self, wallet: Address) -> list[tuple[Share, Lending]]:
@@ -64,7 +69,7 @@ class LoanPayouts:
             ):
                 loan = Share(cluster_id, await facility.read("symbol"), address)
                 lent = await read_lent(self._platform, cluster_id, address, wallet, self._to)
-                found.append((loan, await self._lendings.read(lent, wallet, self._block)))
+                found.append((loan, await self._lendings.read(lent, self._block)))
         return found
 
     @cached(_WALLETS_KEPT)

@@ -62,7 +62,7 @@ class LossReader:
             await self._reading(),
             account,
             cluster_id,
-            wallets=account.wallets,
+            wallets=account.holding_wallets(cluster_id),
             entries=account.entries_in(cluster_id, *SUBSCRIBING, *TRADING),
             at_true_cost=True,
         )

@@ -3,7 +3,7 @@
 1. Find the share tokens that the holder ever held, or from which it was assigned income.
 2. For each one, replay the events that change its income stream or the holder's part of it, and
    note what had been earned at each midnight (`features/portfolios/earnings.py`). Shares in
-   the holder's loan wallets count as the holder's.
+   the holder's loan wallets count as the holder's, and so do its lost wallets (`Recoveries.taxed`).
 3. Compare the result with the share contract's own figures, to detect a node that lacks old events.
 4. List the trades and the payments, including loan payments (`loans.py`, `share_loans.py`).
 
@@ -13,8 +13,9 @@ All contract state is read as of one block, so no archive node is needed.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
+from functools import cache, partial
 from typing import Final
 
 from rackstream.chain.abi import contract_abi
@@ -23,13 +24,13 @@ from rackstream.chain.event_reader import EventReader
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
 from rackstream.concurrency import map_concurrently
+from rackstream.domain.revenue.recoveries import Recoveries
 from rackstream.domain.signing.eip712 import address_word, word
 from rackstream.errors import NotFound
 from rackstream.features.clusters.reader.blocks import MAX_CLUSTERS
 from rackstream.features.history.books import Dated
 from rackstream.features.portfolios.earnings import HolderWallets, ShareLedger
 from rackstream.features.portfolios.holdings.movements import Movement, movements_of
-from rackstream.features.portfolios.ledger import LedgerEntry
 from rackstream.features.portfolios.reader import PortfolioReader
 from rackstream.features.share_loans.contract import ShareLoans
 from rackstream.features.trades.contract import ShareMarket
@@ -48,7 +49,7 @@ from rackstream.statement.income_statement import (
     Transfer,
     days_of,
 )
-from rackstream.statement.loans import LoanPayouts
+from rackstream.statement.loans import LoanPayouts, OwnWallets
 from rackstream.statement.losses import LossReader
 from rackstream.statement.share_loans import ShareLoanPayments
 from rackstream.types import Address, ClusterId, Digest
@@ -73,7 +74,9 @@ class StatementReader:
             Unavailable, ChainError: A request to the node failed.
         """
         books = PeriodBooks(self._platform, period, await self._platform.client.scanned_head())
-        return await books.finish(await books.draft(holder, await books.shares_of(holder)))
+        wallets = [holder, *(await books.recoveries()).lost_by(holder)]
+        shares = {share for wallet in wallets for share in await books.shares_of(wallet)}
+        return await books.finish(await books.draft(holder, shares))
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,17 +104,27 @@ class PeriodBooks(EventReader):
         self.lent = LoanPayouts(platform, to)
         self.pledged = None
         if platform.find(ShareLoans):
-            self.pledged = ShareLoanPayments(platform, period, to.number)
+            self.pledged = ShareLoanPayments(platform, period, to.number, self._recipient)
+
+    async def recoveries(self) -> Recoveries:
+        return await self._accounts.notices.orders.recoveries(self._to)
 
     async def draft(
-        self, holder: Address, shares: Sequence[Share], lenders: set[Address] | None = None
+        self, holder: Address, shares: Collection[Share], lenders: set[Address] | None = None
     ) -> Draft:
         """Read and check the figures of a holder of `shares`. If all `lenders` are known, other
         wallets' loans are not looked for."""
         period = self._period
         to = self._to
-        holdings = {share: await (await self.ledger(share)).wallets_of(holder) for share in shares}
-        wallets = {holder}.union(*(held.own for held in holdings.values()))
+        recoveries = await self.recoveries()
+        own = cache(partial(recoveries.taxed_with, holder=holder))
+        holdings = {
+            share: await (await self.ledger(share)).wallets_of(holder, own(share.cluster_id))
+            for share in sorted(shares, key=lambda share: share.cluster_id)
+        }
+        wallets = {holder, *recoveries.lost_by(holder)}.union(
+            *(held.own for held in holdings.values())
+        )
         paid = list[Payout]()
         interest = list[Payout]()
         transfers = list[Transfer]()
@@ -135,9 +148,20 @@ class PeriodBooks(EventReader):
                 paid += sales
                 interest += charged
         lending = wallets if lenders is None else wallets & lenders
-        loans = await self._loan_payouts(lending)
-        transfers += await self.lent.transfers(lending, period)
-        entries = await self._entries(wallets)
+        loans = await self._loan_payouts(lending, own)
+        transfers += await self.lent.transfers(lending, own, period)
+        entries = [
+            entry
+            for wallet in sorted(wallets)
+            for entry in await self._accounts.entries(to, wallet)
+            if wallet in own(entry.cluster_id)
+        ]
+        losses = [
+            loss
+            for wallet in sorted(wallets)
+            for loss in await self._losses.of(wallet)
+            if wallet in own(loss.cluster_id)
+        ]
         if not shares and not loans and not entries:
             raise NotFound(await self._why_empty(holder), value=holder)
         paid += (payout for payouts in loans for payout in payouts)
@@ -148,7 +172,7 @@ class PeriodBooks(EventReader):
             days=(period.first, period.last),
             transfers=sorted(transfers, key=lambda transfer: transfer.movement.time),
             balances=balances,
-            losses=await self._losses.of(holder),
+            losses=losses,
             zone=period.zone.key,
             chain_id=self._platform.chain_id,
             block=to.number,
@@ -199,17 +223,24 @@ class PeriodBooks(EventReader):
         contract = ClusterShare(self._client, share.address)
         return await ShareLedger.read(self._platform, share.cluster_id, contract, self._to)
 
-    async def _entries(self, wallets: set[Address]) -> list[LedgerEntry]:
-        read = self._accounts.entries
-        return [entry for wallet in sorted(wallets) for entry in await read(self._to, wallet)]
-
-    async def _loan_payouts(self, wallets: set[Address]) -> list[list[Payout]]:
+    async def _loan_payouts(self, wallets: set[Address], own: OwnWallets) -> list[list[Payout]]:
         """List what these wallets received as lenders. The result is empty if none has lent."""
-        loans = [payouts async for payouts in self.lent.of(wallets, self._period)]
-        if self.pledged is not None:
-            received = [await self.pledged.read_lender(wallet) for wallet in sorted(wallets)]
-            loans += (payouts for payouts in received if payouts is not None)
+        loans = []
+        for wallet in sorted(wallets):
+            received = await self.lent.of(wallet, self._period)
+            if self.pledged and (payouts := await self.pledged.read_lender(wallet)) is not None:
+                received.append(payouts)
+            loans += [
+                [row for row in rows if wallet in own(row.share.cluster_id)] for rows in received
+            ]
         return loans
+
+    async def _recipient(self, share: Share, creditor: Address, payment: DecodedEvent) -> Address:
+        """Return the wallet that got a payment. Its event names the creditor, even a lost one."""
+        if (await self.recoveries()).current(share.cluster_id, creditor) == creditor:
+            return creditor
+        ledger = await self.ledger(share)
+        return ledger.recoveries(before=payment).current(share.cluster_id, creditor)
 
     async def _movements(
         self, share: Share, wallets: HolderWallets, events: Iterable[DecodedEvent]
@@ -217,8 +248,12 @@ class PeriodBooks(EventReader):
         """List all changes of the holder's shares. Raises MissingEvents."""
         family = wallets.family
         contract = ClusterShare(self._client, share.address)
-        entries = await self._entries(wallets.own)
-        trades = [entry for entry in entries if entry.cluster_id == share.cluster_id]
+        trades = [
+            entry
+            for wallet in sorted(wallets.own)
+            for entry in await self._accounts.entries(self._to, wallet)
+            if entry.cluster_id == share.cluster_id
+        ]
         own = [
             Dated(await self._time_of(event), event)
             for event in events
@@ -295,15 +330,13 @@ class PeriodBooks(EventReader):
     async def _payments(
         self, share: Share, family: set[Address], events: Iterable[DecodedEvent]
     ) -> list[Payout]:
+        ledger = await self.ledger(share)
         claims = list[_Payment]()
-        successors = {}
         for event in events:
-            if event.name == "HolderRecovered":
-                successors[event.fields["lost"]] = event.fields["replacement"]
-            elif kind := _kind_of(event, family):
+            if kind := _kind_of(event, family):
                 payee = event.fields["payee"]
-                while kind is PaymentKind.ASSIGNED and payee in successors:
-                    payee = successors[payee]
+                if kind is PaymentKind.ASSIGNED:
+                    payee = ledger.recoveries(before=event).current(share.cluster_id, payee)
                 claims.append((event, kind, payee))
         others = await self._capital_and_sales(share.cluster_id)
         claims += (payment for wallet in sorted(family) for payment in others.get(wallet, ()))

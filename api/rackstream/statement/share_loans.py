@@ -11,6 +11,7 @@ The income of a loan wallet is in the share's events, which `reader.py` reads.
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable
 from typing import Final
 
 from rackstream.chain.contracts import ClusterShare, DecodedEvent
@@ -26,19 +27,23 @@ _INTEREST = "interestUsd6"
 _PRINCIPAL = "principalUsd6"
 _PARTS: Final = {PaymentKind.LOAN_INTEREST: _INTEREST, PaymentKind.LOAN_PRINCIPAL: _PRINCIPAL}
 
+_Recipient = Callable[[Share, Address, DecodedEvent], Awaitable[Address]]
+
 
 def _is_forgiven(repaid: DecodedEvent) -> bool:
     return bool(repaid.fields["source"] == RepaymentSource.FORGIVENESS)
 
 
 class ShareLoanPayments(EventReader):
-    """Reads one period's payments on loans against shares, up to block `to`.
+    """Reads one period's payments on loans against shares, up to block `to`. `recipient` finds the
+    wallet that an event has paid for a lender.
 
     Its methods raise MissingEvents, Unavailable or ChainError.
     """
 
-    def __init__(self, platform: Platform, period: Period, to: int) -> None:
+    def __init__(self, platform: Platform, period: Period, to: int, recipient: _Recipient) -> None:
         super().__init__(platform.client)
+        self._recipient = recipient
         self._loans = platform.get(ShareLoans)
         self._registry = platform.registry
         self._start = platform.block_of(ShareLoans.ABI)
@@ -70,7 +75,8 @@ class ShareLoanPayments(EventReader):
                 )
             elif event.name == "Repaid" and not _is_forgiven(event):
                 kind = PaymentKind.LOAN_INTEREST
-                interest += await self._row(event, share, kind, fields[_INTEREST], fields["lender"])
+                lender = await self._recipient(share, fields["lender"], event)
+                interest += await self._row(event, share, kind, fields[_INTEREST], lender)
         return sales, interest
 
     async def read_lender(self, lender: Address) -> list[Payout] | None:
@@ -138,9 +144,10 @@ class ShareLoanPayments(EventReader):
     async def _received(self, repaid: DecodedEvent, paid_by: DecodedEvent) -> list[Payout]:
         fields = repaid.fields
         share = await self._share(fields["clusterId"])
+        lender = await self._recipient(share, fields["lender"], paid_by)
         payouts = list[Payout]()
         for kind, part in _PARTS.items():
-            payouts += await self._row(paid_by, share, kind, fields[part], fields["lender"])
+            payouts += await self._row(paid_by, share, kind, fields[part], lender)
         return payouts
 
     async def _row(

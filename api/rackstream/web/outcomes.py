@@ -333,7 +333,7 @@ async def _describe(  # noqa: C901 - a flat table of cases
         case "ClusterShare" if events[0].name == "DelegateChanged":
             return vote_messages.describe_outcome(events[0])
         case "CapitalProceeds" | "Leases" | "InferencePayments" if paid := next(
-            paid_dues(logs, call.account), None
+            paid_dues(logs, {call.account}), None
         ):
             return f"{price(paid[1])} was paid out: {paid[0]}."
         case "HolderGovernor":

@@ -10,6 +10,7 @@ import pytest
 from ape import chain
 
 from rackstream.chain import roles
+from rackstream.kit.cli.accounts import name_of
 from rackstream.statement.__main__ import main
 from tests.support.chain.lagging import omitting
 from tests.support.contracts.enforcement import EnforcedCluster, attest_replacement
@@ -82,7 +83,7 @@ def test_all_holders__loan_trade_recovery_and_loss__each_equals_the_holders_own(
         for account in (marketplace.holder, marketplace.newcomer, marketplace.customer, new_wallet)
     }
     for holder, row in summary.items():
-        assert run_statement(f"--holder {holder} --out own.json") == 0
+        assert run_statement(f"--holder {name_of(holder)} --out own.json") == 0
         own = json.loads((tmp_path / "own.json").read_text())
         assert json.loads((tmp_path / "all" / row["file"]).read_text()) == own
     earned_usd6 = sum(Decimal(row["earned_usd"]) for row in summary.values()) * USD

@@ -17,6 +17,7 @@ from rackstream.features.auctions.messages import (
 from rackstream.features.auctions.reader import Sale, Stage, enforceable_loan, read_sale
 from rackstream.features.loans.reader.vehicles import divide_price, facilities_of, facility_of
 from rackstream.features.prepayments.messages import describe_for_bidder
+from rackstream.features.shares.lost_payees import warn_if_lost
 from rackstream.formatting import at_least, dollars, price, utc
 from rackstream.types import DAY_SECONDS, Address
 
@@ -203,7 +204,7 @@ async def withdraw(platform: Platform, sender: Address, cluster_id: int, bidder:
     sale, _ = await read_sale(platform, cluster_id)
     if bidder not in sale.refundable_usd6:
         return Plan(note=f"{bidder} has no losing bid to withdraw.")
-    return Plan.of(withdrawal(sale, bidder))
+    return await warn_if_lost(platform, Plan.of(withdrawal(sale, bidder)), cluster_id, bidder)
 
 
 def withdrawal(sale: Sale, bidder: Address) -> Step:

@@ -14,7 +14,7 @@ from rackstream.chain import roles
 from rackstream.features.notices.notice import ALERT, WARNING, Action, Kind, Notice
 from rackstream.features.platform.reader import RoleMembers
 from rackstream.features.shares.contract import Order, OrderStatus
-from rackstream.formatting import utc
+from rackstream.formatting import share_count, shares, utc
 from rackstream.types import Address, ClusterId
 
 _GLOSSARY: Final = "/glossary#legal-order"
@@ -39,7 +39,8 @@ class RecoveryStep:
 @dataclass(frozen=True, slots=True)
 class Recovery:
     """The progress of a wallet's recovery in one cluster. `order` is its open order. `is_frozen`
-    says whether the wallet, or else its successor, is completely frozen."""
+    says whether the wallet, or else its successor, is completely frozen. A court may have claimed
+    `claimed_shares` of the successor's."""
 
     cluster_id: ClusterId
     wallet: Address
@@ -47,6 +48,7 @@ class Recovery:
     is_frozen: bool
     order: Order | None
     successor: Address | None
+    claimed_shares: int = 0
 
     @property
     def awaits_order(self) -> bool:
@@ -57,9 +59,8 @@ class Recovery:
         agent = roles.over(roles.TRANSFER_AGENT, cluster_id)
         trustee = roles.over(roles.TRUSTEE, cluster_id)
         if self.successor:
-            command = f"rackstream share freeze lift {cluster_id} --wallet {self.successor}"
-            step = _step(members, trustee, "Unfreeze the new wallet", command)
-            return step if self.is_frozen else None
+            action = _unfreezing(cluster_id, self.successor, self.claimed_shares)
+            return _step(members, trustee, action.label, action.command) if self.is_frozen else None
         if self.order is None or not self.is_frozen:
             if not members.of(agent):
                 return self._agents_appointment(members)
@@ -110,6 +111,39 @@ class Recovery:
         issuer = roles.over(roles.ISSUER, cluster_id)
         command = f"rackstream cluster appoint {cluster_id} --power transfer-agent --who ADDRESS"
         return _step(members, issuer, "Appoint a transfer agent", command)
+
+
+def _unfreezing(cluster_id: int, wallet: Address, claimed_shares: int) -> Action:
+    """The last step of a recovery."""
+    label = "Unfreeze the new wallet"
+    command = f"rackstream share freeze lift {cluster_id} --wallet {wallet}"
+    if claimed_shares:
+        label += f", except for the {share_count(claimed_shares)} that an order claims"
+        command += f" --shares {shares(claimed_shares).replace(',', '')}"
+    return Action(label, _GLOSSARY, command)
+
+
+def unfreezing_duty(cluster_id: ClusterId, wallet: Address, claimed_shares: int) -> Notice:
+    text = (
+        f"{wallet} has replaced a lost wallet, and is still completely frozen. Unless a court"
+        " requires that, the trustee lifts the freeze."
+    )
+    action = _unfreezing(cluster_id, wallet, claimed_shares)
+    return Notice(Kind.FREEZE_DUE, WARNING, cluster_id, text, action, key=wallet)
+
+
+def overtaken_duty(order: Order, wallet: Address) -> Notice:
+    """`wallet` has replaced the owner that a forced transfer names."""
+    text = (
+        f"Legal order {order.order_id} can never be executed, because {wallet} has replaced"
+        f" {order.owner}. The transfer agent proposes it again against the new wallet, for"
+        f" {share_count(order.amount)} to {order.to}."
+    )
+    action = Action(
+        "Then cancel this order", _GLOSSARY, f"rackstream legal-order cancel {order.order_id}"
+    )
+    cluster_id = ClusterId(order.cluster_id)
+    return Notice(Kind.ORDER_DUE, WARNING, cluster_id, text, action, key=f"{order.order_id}-lost")
 
 
 def admission(members: RoleMembers) -> RecoveryStep:

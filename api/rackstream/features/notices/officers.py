@@ -9,7 +9,7 @@ from rackstream.chain import roles
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
 from rackstream.features.clusters.messages import both_offices
-from rackstream.features.notices.notice import ALERT, WARNING, Action, Kind, Notice
+from rackstream.features.notices.notice import ALERT, INFO, WARNING, Action, Kind, Notice
 from rackstream.features.offerings.promises import has_safeguards
 from rackstream.features.platform.known_issues import blocks_everywhere, single_admin_risk
 from rackstream.features.platform.reader import RoleReader
@@ -78,7 +78,8 @@ def _warn_no_agent(cluster_id: ClusterId) -> Notice:
         " or recover a lost one."
     )
     command = f"rackstream vote propose {cluster_id} --transfer-agent ADDRESS"
-    action = Action("Propose a transfer agent", f"/cluster/{cluster_id}/votes", command)
+    path = f"/cluster/{cluster_id}/votes"
+    action = Action("Propose a transfer agent", path, command, is_proposal=True)
     return Notice(Kind.NO_TRANSFER_AGENT, WARNING, cluster_id, text, action)
 
 
@@ -93,13 +94,32 @@ def _warn_transfers(cluster_id: ClusterId, orders: Sequence[Order]) -> Iterator[
         f" from {utc(at)} on, unless the holders cancel them by a vote, which takes up to 12 days."
     )
     command = f"rackstream vote propose {cluster_id} --cancel-transfers {last}"
-    action = Action("Propose to cancel them", f"/cluster/{cluster_id}/votes", command)
+    path = f"/cluster/{cluster_id}/votes"
+    action = Action("Propose to cancel them", path, command, is_proposal=True)
     yield Notice(
         Kind.FORCED_TRANSFER, WARNING, cluster_id, text, action, deadline=at, key=f"all-{last}"
     )
 
 
-def recovery_notice(order: Order) -> Notice:
+def receivers_notice(order: Order) -> Notice:
+    """Tell a wallet of an open order in its favour."""
+    return _tell_replacement(order) if order.kind is OrderKind.RECOVERY else _tell_receiver(order)
+
+
+def _tell_receiver(order: Order) -> Notice:
+    text = (
+        f"Legal order {order.order_id} moves {share_count(order.amount)} from {order.owner} to this"
+        f" wallet. Once the trustee has confirmed it, anybody can execute it between"
+        f" {utc(order.executable_at)} and {utc(order.expires_at)}. You must be admitted then."
+    )
+    action = Action("See it", _GLOSSARY, f"rackstream legal-order view {order.order_id}")
+    cluster_id = ClusterId(order.cluster_id)
+    kind = Kind.INCOMING_TRANSFER
+    deadline = order.expires_at
+    return Notice(kind, INFO, cluster_id, text, action, deadline=deadline, key=order.order_id)
+
+
+def _tell_replacement(order: Order) -> Notice:
     """Tell the wallet that replaces a lost one when it can execute the recovery order."""
     text = (
         f"This wallet is to replace {order.owner}: once the trustee has confirmed it, execute order"

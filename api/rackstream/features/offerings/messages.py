@@ -188,10 +188,12 @@ class OfferingPage:
 
 @dataclass(frozen=True)
 class SubscriptionRow:
-    """An account's subscription to one offering, as its portfolio shows it."""
+    """An account's subscription to one offering, as its portfolio shows it. `lost_wallet` is the
+    subscriber, if the account has replaced it."""
 
     offering: OfferingPage
     reading: SubscriptionReading
+    lost_wallet: Address | None = None
 
     @property
     def paid_usd6(self) -> int:
@@ -206,7 +208,8 @@ class SubscriptionRow:
     @property
     def can_withdraw(self) -> bool:
         is_open = self.offering.reading.state is OfferingState.OPEN
-        return is_open and self.offering.now < self.offering.withdraw_until
+        is_in_time = self.offering.now < self.offering.withdraw_until
+        return is_open and is_in_time and self.lost_wallet is None
 
     @property
     def is_outstanding(self) -> bool:

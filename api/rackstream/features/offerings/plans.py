@@ -29,6 +29,7 @@ from rackstream.features.offerings.reader.vehicles import vehicle_of
 from rackstream.features.offerings.terms import FOR_THE_OWNER, WITHDRAWAL_NOTICE_SECONDS
 from rackstream.features.shares.contract import HoldingRefusal
 from rackstream.features.shares.contract_holders import risky_contracts
+from rackstream.features.shares.lost_payees import warn_if_lost
 from rackstream.formatting import UNIT, counted, price, utc
 from rackstream.kit.multicall import bundled
 from rackstream.types import DAY_SECONDS, Address, ClusterId, Epoch
@@ -175,7 +176,8 @@ async def refund(
             f" {cluster_id} too, or refund it anyway with --pay-lost-wallet",
             value=investor,
         )
-    return Plan.of(_refund_step(offering, cluster_id, investor, amount))
+    plan = Plan.of(_refund_step(offering, cluster_id, investor, amount))
+    return await warn_if_lost(platform, plan, cluster_id, investor)
 
 
 async def refund_all(

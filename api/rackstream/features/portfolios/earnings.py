@@ -23,6 +23,7 @@ from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
 from rackstream.concurrency import map_concurrently
 from rackstream.domain.revenue.earned_income import INDEX_BITS, EarnedIncome, IncomeIndex
+from rackstream.domain.revenue.recoveries import Recoveries, Replacement
 from rackstream.domain.revenue.share_replay import LEDGER_EVENTS
 from rackstream.domain.revenue.stream_attribution import NOBODY
 from rackstream.errors import NotFound
@@ -104,9 +105,26 @@ class ShareLedger(EventReader):
         found = {event.position: event for event in (*own, *self._recoveries)}
         return [found[position] for position in sorted(found)]
 
-    async def wallets_of(self, holder: Address) -> HolderWallets:
-        """Raises NotFound if the holder's wallet was lost and replaced."""
-        own = _wallets_of(holder, self._recoveries)
+    def recoveries(self, before: DecodedEvent | None = None) -> Recoveries:
+        """Return this cluster's recoveries: all, or those up to an event."""
+        return Recoveries(
+            Replacement(self._cluster_id, event.fields["lost"], event.fields["replacement"])
+            for event in self._recoveries
+            if before is None or event.position < before.position
+        )
+
+    async def wallets_of(self, holder: Address, lost: Iterable[Address] = ()) -> HolderWallets:
+        """`lost` adds wallets that the holder has replaced in other clusters. Raises NotFound if
+        the holder's wallet was lost and replaced in this one."""
+        recoveries = self.recoveries()
+        if (replacement := recoveries.current(self._cluster_id, holder)) != holder:
+            raise NotFound(
+                f"the wallet {holder} was lost, and its income has moved to {replacement}: use that"
+                " address instead",
+                value=holder,
+                limit=replacement,
+            )
+        own = {*recoveries.wallets_of(self._cluster_id, holder), *lost}
         loans = {}
         if self._share_loans is not None:
             for borrower in sorted(own):
@@ -114,7 +132,9 @@ class ShareLedger(EventReader):
                 wallet = await self._share_loans.wallet_of(loan, block=self._to.number)
                 if wallet in self.receivers:
                     loans[wallet] = loan
-        return HolderWallets(own, _collateral_of(loans, self._recoveries) - own, loans)
+        # Early contract releases let a loan wallet replace a lost wallet, or be replaced.
+        collateral = (recoveries.wallets_of(self._cluster_id, wallet) for wallet in loans)
+        return HolderWallets(own, set[Address]().union(*collateral) - own, loans)
 
     async def earned(
         self, wallets: HolderWallets, midnights: Sequence[int]
@@ -292,37 +312,6 @@ class _History:
     def earned(self, source: Source) -> int:
         """Return the income from `source` so far, in units of 2⁻⁷² × 10⁻⁶ dollars."""
         return self._incomes[source].until(self._stream.at_end_of(self._now))
-
-
-def _wallets_of(holder: Address, events: Sequence[DecodedEvent]) -> set[Address]:
-    """Return the holder's wallet and the lost wallets that it replaced. Raises NotFound if the
-    holder's wallet was itself replaced."""
-    family = {holder}
-    for event in reversed(events):
-        if event.name != "HolderRecovered":
-            continue
-        lost = event.fields["lost"]
-        replacement = event.fields["replacement"]
-        if lost == holder:
-            raise NotFound(
-                f"the wallet {holder} was lost, and its income has moved to {replacement}: use that"
-                " address instead",
-                value=holder,
-                limit=replacement,
-            )
-        if replacement in family:
-            family.add(lost)
-    return family
-
-
-def _collateral_of(loan_wallets: Iterable[Address], events: Sequence[DecodedEvent]) -> set[Address]:
-    """Return the loan wallets, and the lost wallets that they replaced.
-
-    A loan wallet that was itself replaced is left out. Its income counts for the replacement.
-    """
-    lost = {event.fields["lost"] for event in events if event.name == "HolderRecovered"}
-    kept = [wallet for wallet in loan_wallets if wallet not in lost]
-    return {address for wallet in kept for address in _wallets_of(wallet, events)}
 
 
 def _changes_stream(event: DecodedEvent) -> bool:

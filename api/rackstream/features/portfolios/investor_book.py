@@ -49,6 +49,14 @@ class Investments:
     events: Sequence[tuple[ClusterId, DecodedEvent, int]]
     auctioned: Sequence[ClusterId]
 
+    def in_cluster(self, cluster_id: int) -> Investments:
+        return Investments(
+            clusters=[key for key in self.clusters if key == cluster_id],
+            facilities=[loan for loan in self.facilities if loan[0] == cluster_id],
+            events=[event for event in self.events if event[0] == cluster_id],
+            auctioned=[key for key in self.auctioned if key == cluster_id],
+        )
+
 
 class _Contracts(NamedTuple):
     facilities: Sequence[Address] = ()

@@ -123,8 +123,8 @@ class LostWalletReader:
 
     async def _recovery(self, block: Block, cluster_id: ClusterId, wallet: Address) -> Recovery:
         share = await self._platform.share(cluster_id)
-        successor = await share.successor_of(wallet, block=block.number)
-        state = await share.account_state(successor or wallet, block=block.number)
+        current = (await self._notices.orders.recoveries(block)).current(cluster_id, wallet)
+        state = await share.account_state(current, block=block.number)
         orders = [
             order
             for order in await self._notices.orders.of(block, wallet)
@@ -136,7 +136,8 @@ class LostWalletReader:
             is_offered=await self._notices.offerings.at(block, cluster_id) is not None,
             is_frozen=state.frozen == WHOLE,
             order=max(orders, key=lambda order: order.status, default=None),
-            successor=successor,
+            successor=None if current == wallet else current,
+            claimed_shares=await self._notices.orders.claimed_shares(block, cluster_id, current),
         )
 
     async def _holdings(
@@ -164,9 +165,8 @@ class LostWalletReader:
             if offering.terms.payee == wallet and offering.totals.escrow_usd6
         ]
         found += [
-            (ClusterId(order.cluster_id), f"any claims of {order.owner}, which it replaced")
-            for order in await self._notices.orders.executed_recoveries(reading.block)
-            if order.to == wallet
+            (ClusterId(cluster_id), f"any claims of {lost}, which it replaced")
+            for cluster_id, lost in account.recoveries.replaced_by(wallet)
         ]
         if any(due.kind is DueKind.SHARE_LOAN for due in account.dues):
             # Only the total is known, so name each cluster in which the wallet had a loan.
@@ -229,7 +229,7 @@ def _investments(account: AccountReading) -> Iterator[_Holding]:
             yield subscription.reading.cluster_id, "a subscription or its refund"
     yield from _loan_holdings(account)
     for sale in account.sales:
-        is_bidding = not sale.is_sold and sale.concerns(account.owner)
+        is_bidding = not sale.is_sold and account.has_bid_in(sale)
         if is_bidding or sale.refundable_usd6.get(account.owner):
             yield sale.cluster_id, "a bid"
 

@@ -49,7 +49,7 @@ class ShareLoanTasks(TaskFinder):
         contract = self._reader.contract
         if contract is None:
             return []
-        book = await self._reader.book(block.number)
+        book = await self._reader.book(block)
         found = await map_concurrently(
             lambda loan: self._due_steps(contract, loan, block), book.loans.values(), _PARALLEL
         )

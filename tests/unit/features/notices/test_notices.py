@@ -140,7 +140,7 @@ def test_notices__issuer_without_an_offering_is_replaced__warn_before_and_after(
 
 
 def test_notices__legal_orders__reach_their_wallets_and_the_voters(
-    notices, recorded_scenario, transfer_agent, holder, other_holder, customer
+    notices, recorded_scenario, transfer_agent, holder, other_holder, customer, relayer
 ):
     replacement = customer
     enforcement = recorded_scenario.system.enforcement
@@ -150,8 +150,9 @@ def test_notices__legal_orders__reach_their_wallets_and_the_voters(
     enforcement.proposeForcedTransfer(
         1, other_holder, holder, SHARE, DOCUMENT, sender=transfer_agent
     )
-    assert notices(holder).keys() == {"forced-transfer"}
+    assert notices(holder).keys() == {"forced-transfer", "incoming-transfer"}
     assert notices(holder)["forced-transfer"]["command"].endswith("propose 1 --cancel-transfers 1")
+    assert notices(relayer)["forced-transfer"]["command"] == "rackstream vote list 1"
 
     # Order 2 recovers the lost wallet of `holder`.
     attest_replacement(recorded_scenario, holder, replacement)
@@ -163,7 +164,8 @@ def test_notices__legal_orders__reach_their_wallets_and_the_voters(
 
     assert "frozen 5 shares" in of_forced_wallet["freeze"]["text"]
     assert of_forced_wallet["forced-transfer"]["deadline"] == enforcement.order(1).executableAt
-    assert of_lost_wallet.keys() == {"freeze", "recovery", "forced-transfer", "added-wallet"}
+    earlier = {"forced-transfer", "incoming-transfer"}
+    assert of_lost_wallet.keys() == {*earlier, "freeze", "recovery", "added-wallet"}
     assert "every cluster" not in of_lost_wallet["recovery"]["text"]
     assert notices(replacement)["recovery"]["command"] == "rackstream legal-order execute 2"
 

@@ -44,7 +44,7 @@ def subscription(*, awaits_gpus, refunded=0, refundable=0, lost_advance=0):
 def test_allotted_lot__two_gpus_never_came__costs_neither_their_refund_nor_their_advance():
     row = subscription(awaits_gpus=False, refunded=100, refundable=75, lost_advance=75)
 
-    lot = allotted_lot(SimpleNamespace(subscriptions=[row]), 1, ())
+    lot = allotted_lot(SimpleNamespace(subscriptions=[row]), 1)
 
     assert lot == Lot(10 * SHARE, (1_000 - 100 - 75 - 75) * USD)
 

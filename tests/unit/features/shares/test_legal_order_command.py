@@ -139,6 +139,86 @@ def test_transfer__frozen_shares__waits_and_can_be_cancelled(
     assert "There is no order 3" in terminal.refused("legal-order view 3")
 
 
+@pytest.mark.parametrize(
+    ("frozen", "order", "words"),
+    [
+        ("--shares 4", "--to {admitted} --shares 4", None),
+        ("--shares 4", "--to {admitted} --shares 5", "cannot be executed"),
+        ("--shares 4", "--to {stranger} --shares 4", "cannot be executed"),
+    ],
+)
+def test_transfer__that_would_fail_when_due__warns_when_proposed_and_confirmed(
+    terminal, holder, other_holder, attacker, transfer_agent, trustee, frozen, order, words
+):
+    terminal.ok(f"share freeze create 1 --wallet {holder} {frozen} --reference a", transfer_agent)
+    order = order.format(admitted=other_holder, stranger=attacker)
+
+    proposed = terminal.json(
+        f"legal-order transfer 1 --owner {holder} {order} --reference a", transfer_agent
+    )
+    confirmed = terminal.json("legal-order confirm 1", trustee)
+
+    for terms in (proposed["terms"], confirmed["terms"]):
+        warnings = [term for term in terms if term.startswith("Warning")]
+        assert [words in warning for warning in warnings] == ([True] if words else [])
+
+
+def test_recover__a_court_claims_some_shares__all_advice_keeps_them_frozen(
+    terminal, share, holder, other_holder, keeper, transfer_agent, trustee
+):
+    def notices(account, kind):
+        found = terminal.json(f"portfolio notices {account}")["notices"]
+        return [notice for notice in found if notice["kind"] == kind]
+
+    def follow(notice, account):
+        terminal.ok(notice["command"].removeprefix("rackstream"), account)
+
+    court = f"--to {other_holder} --shares 4 --reference court"
+    terminal.ok(f"share freeze create 1 --wallet {holder} --shares 4 --reference a", transfer_agent)
+    terminal.ok(f"legal-order transfer 1 --owner {holder} {court}", transfer_agent)
+    terminal.ok("legal-order confirm 1", trustee)
+    (told,) = notices(other_holder, "incoming-transfer")
+    assert "moves 4 shares" in told["text"]
+
+    terminal.ok(f"share freeze create 1 --wallet {holder} --whole --reference b", transfer_agent)
+    recover = f"legal-order recover 1 --lost {holder} --replacement {keeper} --reference b"
+    assert "must then be proposed again" in terminal.run(recover, transfer_agent).stderr
+    terminal.ok("legal-order confirm 2", trustee)
+    travel_to(now() + RECOVERY_DELAY)
+    terminal.ok("legal-order execute 2", keeper)
+
+    (duty,) = notices(trustee, "freeze-due")
+    (cluster,) = terminal.json(f"portfolio lost-key {holder}")["clusters"]
+    assert duty["command"] == cluster["nextStep"]["command"]
+    plain_lift = terminal.run(f"share freeze lift 1 --wallet {keeper} --dry-run", trustee)
+    assert "add --shares 4" in plain_lift.stderr
+    follow(duty, trustee)
+    assert share.getFrozenTokens(keeper) == 4 * SHARE
+
+    # The court's order names the lost wallet, so it is made again.
+    (overtaken,) = notices(transfer_agent, "order-due")
+    again = terminal.run(f"legal-order transfer 1 --owner {keeper} {court}", transfer_agent)
+    assert "Warning" not in again.stderr
+    follow(overtaken, transfer_agent)
+    terminal.ok("legal-order confirm 3", trustee)
+    travel_to(now() + FORCED_TRANSFER_DELAY)
+    follow(*notices(transfer_agent, "order-due"), transfer_agent)
+    assert share.balanceOf(other_holder) == 4 * SHARE
+
+
+def test_waive__after_a_freeze_was_lifted__allows_the_next_one(
+    terminal, holder, transfer_agent, trustee
+):
+    freeze = f"share freeze create 1 --wallet {holder} --whole --reference a"
+    terminal.ok(freeze, transfer_agent)
+    terminal.ok(f"share freeze lift 1 --wallet {holder}", transfer_agent)
+    assert "rackstream share freeze waive" in terminal.refused(freeze, transfer_agent)
+
+    terminal.ok(f"share freeze waive 1 --wallet {holder}", trustee)
+
+    terminal.ok(freeze, transfer_agent)
+
+
 def test_confirm__freeze_would_expire_first__keeps_the_shares_frozen(
     terminal, record, share, holder, other_holder, transfer_agent, trustee, attacker
 ):

@@ -23,6 +23,7 @@ from rackstream.errors import (
     UnknownCluster,
 )
 from rackstream.features.income.messages import NOTHING_TO_CLAIM
+from rackstream.features.shares.lost_payees import warn_if_lost
 from rackstream.formatting import CENT, dollars, exact_dollars, price, short
 from rackstream.types import Address, ClusterId
 
@@ -133,7 +134,8 @@ async def plan_proceeds_claim(
         return Plan(note=f"{owner} has no proceeds to claim from cluster {cluster_id}")
     text = f"Pay out {price(usd6)} of cluster {cluster_id}’s proceeds for {owner}."
     skip_on = "CapitalProceeds_NothingToClaim"
-    return Plan.of(capital.step("claimCapital", cluster_id, owner, text=text, skip_on=skip_on))
+    plan = Plan.of(capital.step("claimCapital", cluster_id, owner, text=text, skip_on=skip_on))
+    return await warn_if_lost(platform, plan, cluster_id, owner)
 
 
 async def plan_payee(

@@ -142,14 +142,14 @@ class LendingReader:
         transfers = (event.fields for event in events if event.name == "Transfer")
         return [transfer["to"] for transfer in transfers if transfer["value"]]
 
-    async def read(self, lent: LentReading, lender: Address, block: Block) -> Lending:
+    async def read(self, lent: LentReading, block: Block) -> Lending:
         """Raises MissingEvents."""
         followed = self._follow(lent.loan)
         facility = Facility(self._platform.client, lent.loan)
         state, events = await asyncio.gather(
             facility.loan(block=block.number), followed.until(block.number)
         )
-        lending = Lending(lender, state.terms.rate_bps)
+        lending = Lending(lent.lender, state.terms.rate_bps)
         for event in events:
             lending.apply(await followed.time_of(event), event)
         booked_principal_usd6 = lending.debt.principal

@@ -30,7 +30,6 @@ class HolderFlows:
     ) -> None:
         platform = portfolios.platform
         self._platform = platform
-        self._accounts = portfolios.accounts
         self._holdings = portfolios.holdings
         self._cluster_id = cluster_id
         self._share = share
@@ -57,8 +56,7 @@ class HolderFlows:
         moves = [event for event in shares.events if _crosses(event, family)]
         entries = [
             entry
-            for wallet in sorted(wallets.own)
-            for entry in await self._accounts.entries(block, wallet)
+            for entry in account.entries
             if entry.cluster_id == self._cluster_id and entry.kind is not EntryKind.LOAN
         ]
         if not moves and all(entry.kind is EntryKind.SUPPORT for entry in entries):

@@ -115,7 +115,7 @@ def _unspent_usd6(account: AccountReading, investment: Investment, time: int) ->
     """Return the part of a subscription that had neither bought GPUs nor been refunded."""
     entries = list(account.entries_in(investment.cluster_id, *SUBSCRIBING, EntryKind.REFUND))
     paid_usd6 = -sum(entry.usd6 for entry in entries if entry.time <= time)
-    return max(paid_usd6 - allotted_lot(account, investment.cluster_id, entries).usd6, 0)
+    return max(paid_usd6 - allotted_lot(account, investment.cluster_id).usd6, 0)
 
 
 def _latest(by_day: Mapping[int, _State], time: int) -> _State | None:

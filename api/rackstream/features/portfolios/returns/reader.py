@@ -90,7 +90,7 @@ class ReturnReader:
         found = []
         for cluster_id in sorted({position.cluster_id for position in positions}):
             books = await self._books(reading, cluster_id)
-            if books and account.owner not in _replacements(books.shares):
+            if books and account.own_wallets(cluster_id):
                 found += await self._investments(reading, books, account, positions)
         return found
 
@@ -123,11 +123,11 @@ class ReturnReader:
         transfers = (event.fields for event in books.shares.events if event.name == "Transfer")
         wallets += [transfer["to"] for transfer in transfers if transfer["value"]]
         wallets += [lender for lenders in books.loans.values() for lender in lenders]
-        replacements = _replacements(books.shares)
-        wallets += replacements.values()
+        recoveries = books.shares.recoveries()
+        owners = dict.fromkeys(recoveries.current(books.cluster_id, wallet) for wallet in wallets)
         share_loans = (await self._accounts.share_loans.book(block)).loans.values()
-        left_out = {ZERO_ADDRESS, *replacements, *(loan.wallet for loan in share_loans)}
-        return [wallet for wallet in dict.fromkeys(wallets) if wallet not in left_out]
+        left_out = {ZERO_ADDRESS, *(loan.wallet for loan in share_loans)}
+        return [owner for owner in owners if owner not in left_out]
 
     async def _investments(
         self,
@@ -173,7 +173,7 @@ class ReturnReader:
                 lent = await read_lent(
                     self._platform, books.cluster_id, loan, wallet, reading.block.number
                 )
-                parts.append(await self._portfolios.holdings.loan(reading, lent, wallet, index))
+                parts.append(await self._portfolios.holdings.loan(reading, lent, index, wallets))
         if not parts:
             return None
         lendings = [part.lending for part in parts if part.lending]
@@ -186,8 +186,3 @@ class ReturnReader:
             loans=parts,
             is_open=any(part.lent.owed_usd6 for part in parts),
         )
-
-
-def _replacements(shares: ShareLedger) -> dict[Address, Address]:
-    recoveries = (event.fields for event in shares.events if event.name == "HolderRecovered")
-    return {recovery["lost"]: recovery["replacement"] for recovery in recoveries}

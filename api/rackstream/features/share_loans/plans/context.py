@@ -56,7 +56,7 @@ class ShareLoanContext:
                 " deploy` adds the contract that they need."
             )
         moment = await ChainMoment.next(platform)
-        book = await reader.book(moment.block)
+        book = await reader.book(moment.head)
         return cls(
             account=account,
             platform=platform,
@@ -76,17 +76,20 @@ class ShareLoanContext:
     async def loan_id(self, cluster_id: int, borrower: Address | None = None) -> ShareLoanId:
         """Return the id of `borrower`'s loan in a cluster.
 
-        Without `borrower`, search the loans of the account and of the lost wallets that it has
-        replaced. Prefer an open loan, then a repaid loan that still holds its shares.
+        Unless `borrower` names a loan, search its loans, or the account's, including those of lost
+        wallets. Prefer an open loan, then a repaid loan that still holds its shares.
         """
-        share = await self.share_of(cluster_id)
-        if borrower is not None:
-            return ShareLoanId(ClusterId(cluster_id), borrower)
+        await self.share_of(cluster_id)
+        wallet = borrower or self.account
+        own = ShareLoanId(ClusterId(cluster_id), wallet)
+        if borrower is not None and own in self.book.loans:
+            return own
         loans = [
-            loan
-            for loan in await self.reader.loans_of(self.book, self.account, NEXT_BLOCK)
-            if loan.id.cluster_id == cluster_id and await self._acts_for(share, loan.id.borrower)
+            self.book.loans[key]
+            for key in self.book.parties.of(wallet)
+            if key.cluster_id == cluster_id and self.book.owner_of(key) == wallet
         ]
+        loans.sort(key=lambda loan: (-loan.borrowed_at, loan.id))
         if len(borrowers := [loan.id.borrower for loan in loans if loan.is_open]) > 1:
             raise ShareLoanRefused(
                 f"You have several loans, taken out by different wallets. Name the borrower:"
@@ -94,12 +97,7 @@ class ShareLoanContext:
                 value=self.account,
             )
         first = min(loans, key=lambda loan: (not loan.is_open, loan.is_released), default=None)
-        return first.id if first else ShareLoanId(ClusterId(cluster_id), self.account)
-
-    async def _acts_for(self, share: ClusterShare, wallet: Address | None) -> bool:
-        while wallet is not None and wallet != self.account:
-            wallet = await share.successor_of(wallet)
-        return wallet is not None
+        return first.id if first else own
 
     async def position(self, loan: ShareLoanId) -> LoanPosition:
         if loan not in self.book.loans:

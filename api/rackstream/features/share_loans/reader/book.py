@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from rackstream.chain.contracts import DecodedEvent
 from rackstream.chain.followed_events import Groups
+from rackstream.domain.revenue.recoveries import Recoveries
 from rackstream.features.share_loans.contract import LoanOffer, RepaymentSource, ShareLoanId
 from rackstream.types import DAY_SECONDS, Address, ClusterId
 
@@ -140,6 +141,7 @@ class ShareLoanBook:
     """The sales of collateral, each listed under both its buyer and its borrower."""
     makers: Groups[Address, ClusterId, None] = field(default_factory=Groups)
     """The clusters in which each account has offered a loan."""
+    recoveries: Recoveries = field(default_factory=Recoveries)
 
     def open_offers(self, now: int, cluster_id: int | None = None) -> Iterator[PostedLoanOffer]:
         for cluster in self.standing.names() if cluster_id is None else [cluster_id]:
@@ -169,6 +171,25 @@ class ShareLoanBook:
             for offer in [o for o in standing.values() if not o.is_open(entries[-1].time)]:
                 del standing[offer.id]
         return book
+
+    def with_recoveries(self, recoveries: Recoveries) -> ShareLoanBook:
+        """Return the book as the contract reads it: a lost wallet's loans are its replacement's."""
+        if not recoveries.replacements:
+            return self
+        book = self.after(())
+        book.recoveries = recoveries
+        for cluster_id, lost, _ in recoveries.replacements:
+            wallet = recoveries.current(cluster_id, lost)
+            for loan_id in (key for key in self.parties.of(lost) if key.cluster_id == cluster_id):
+                book.parties.edit(wallet)[loan_id] = None
+                if (loan := book.loans[loan_id]).lender == lost:
+                    book.loans[loan_id] = replace(loan, lender=wallet)
+                    book._group(book.loans[loan_id])
+        return book
+
+    def owner_of(self, loan: ShareLoanId) -> Address:
+        """Return the wallet that acts for a loan's borrower."""
+        return self.recoveries.current(*loan)
 
     def _apply(self, entry: LoanEntry, before: ShareLoanBook) -> None:
         name = entry.event.name

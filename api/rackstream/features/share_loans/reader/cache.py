@@ -66,7 +66,7 @@ class ShareLoanCache:
 
     @cached(BLOCKS_KEPT)
     async def book(self, block: Block) -> ShareLoanBook:
-        return await self.reader.book(block.number)
+        return await self.reader.book(block)
 
     async def offers_in(self, block: Block, cluster_id: int) -> list[FundedLoanOffer]:
         return await self.reader.with_share_cover(await self._funded(block, cluster_id), block)
@@ -138,9 +138,7 @@ class ShareLoanCache:
 
         async def unsettled() -> list[LoanPosition]:
             found = await self.positions(block, (await self.loans_of(block, owner)).borrowed)
-            return [
-                loan for loan in found if loan.debt_usd6 or loan.shares or loan.uncollected_usd6
-            ]
+            return [loan for loan in found if loan.is_unsettled]
 
         return await in_time("loans against shares", unsettled())
 
@@ -174,7 +172,11 @@ class ShareLoanCache:
             found = await self.reader.loans_of(book, account, block.number)
         loans = _by_urgency(found, block.time)
         return AccountShareLoans(
-            tuple(loan for loan in loans if loan.lender != account or loan.id.borrower == account),
+            tuple(
+                loan
+                for loan in loans
+                if loan.lender != account or book.owner_of(loan.id) == account
+            ),
             tuple(loan for loan in loans if loan.lender == account),
         )
 

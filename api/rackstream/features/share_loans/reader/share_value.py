@@ -49,9 +49,9 @@ class ShareValueReader:
     ) -> None:
         self._platform = platform
         self._offers = offers or ShareOfferReader(platform)
-        self._notices = notices or NoticeReader(platform, PayerReader(platform))
+        self.notices = notices or NoticeReader(platform, PayerReader(platform))
         # The cover leaves out what related parties pay, so its reader must identify all payers.
-        shared = self._notices.payers
+        shared = self.notices.payers
         self._payers = shared if shared.finds_payers else PayerReader(platform)
 
     async def read(self, cluster_id: ClusterId, block: Block) -> ShareValue | None:
@@ -62,7 +62,7 @@ class ShareValueReader:
             return None
         last_trade, (sheet, _), cover_usd6 = await asyncio.gather(
             self._offers.last_real_trade(cluster_id, block.number),
-            read_balance_sheet(self._notices, reading, cluster_id),
+            read_balance_sheet(self.notices, reading, cluster_id),
             self.cover_down(block, cluster_id),
         )
         return ShareValue(last_trade, sheet.impaired().per_share_down, cover_usd6)
@@ -88,9 +88,9 @@ class ShareValueReader:
         cluster = await reading.cluster(cluster_id)
         if not (cluster.share and cluster.share.supply):
             return None
-        payers = await self._notices.payers.find(reading, cluster_id)
-        income = await self._notices.payers.unless_slow(
-            "income per day", read_holder_income(reading, cluster, payers, self._notices.loans)
+        payers = await self.notices.payers.find(reading, cluster_id)
+        income = await self.notices.payers.unless_slow(
+            "income per day", read_holder_income(reading, cluster, payers, self.notices.loans)
         )
         if income is None or income.per_day_usd6 is None:
             return None
@@ -98,7 +98,7 @@ class ShareValueReader:
 
     @cached()
     async def _book_value(self, block: Block, cluster_id: int) -> BookValue | None:
-        return await read_book_value(self._notices, await self._reading(block), cluster_id)
+        return await read_book_value(self.notices, await self._reading(block), cluster_id)
 
     @cached()
     async def _yearly_income_down(self, block: Block, cluster_id: int) -> int | None:
@@ -107,7 +107,7 @@ class ShareValueReader:
         reading = await self._reading(block)
         cluster = await reading.cluster(cluster_id)
         payers = await self._payers.read(reading, cluster_id)
-        income = await read_holder_income(reading, cluster, payers, self._notices.loans)
+        income = await read_holder_income(reading, cluster, payers, self.notices.loans)
         if income is None or not (cluster.share and cluster.share.supply):
             return None
         return income.lasting_usd6 * YEAR_SECONDS * UNIT // (PERIOD_SECONDS * cluster.share.supply)

@@ -265,6 +265,17 @@ async def lift_freeze(run: Run, cluster_id: int, wallet: Address, amount: int) -
     run.say(f"{wallet} now has {share_count(amount)} frozen", frozen=amount)
 
 
+@freeze.sends("waive", signer="the cluster's trustee")
+@cluster_argument
+@_wallet_option
+async def waive_wait(run: Run, cluster_id: int, wallet: Address) -> None:
+    """Allow a new freeze at once, after one that ended without confirmation."""
+    from rackstream.features.shares import plans
+
+    await run.send(await plans.waive_wait(run.platform, run.address, cluster_id, wallet))
+    run.say(f"{wallet} can be frozen again")
+
+
 @freeze.sends("expire", signer="anybody")
 @cluster_argument
 @_wallet_option
