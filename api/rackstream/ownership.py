@@ -61,9 +61,7 @@ class Owner(NamedTuple):
     @property
     def process_options(self) -> dict[str, Any]:
         """The arguments with which `subprocess` runs a program as this user."""
-        options: dict[str, Any] = {"user": self.uid, "group": self.gid}
-        # Some containers forbid a change of these groups, and root's own services need none.
-        return options | {"extra_groups": self.groups} if acted_for() else options
+        return {"user": self.uid, "group": self.gid, "extra_groups": self.groups}
 
 
 _owner: ContextVar[Owner | None] = ContextVar("owner", default=None)

@@ -42,7 +42,7 @@ from rackstream.domain.signing.signatures import Signer
 from rackstream.errors import ConfigurationError
 from rackstream.formatting import price, utc
 from rackstream.hosting import environment, programs
-from rackstream.hosting.checks.damage import WHOLE_BACKUP_FILE, check_files, note_lacking_files
+from rackstream.hosting.checks.damage import WHOLE_BACKUP_FILE, check_damage, note_lacking_files
 from rackstream.hosting.checks.machine import BACKUP_FILE
 from rackstream.hosting.config import Config, read
 from rackstream.hosting.gas import REFILLS_FILE
@@ -88,7 +88,7 @@ def create(config: Config, target: Path, say: Callable[[str], None]) -> None:
         write_private(password, secrets.token_urlsafe(32) + "\n")
         say(f"Copy {password} to a safe place now, apart from the backups. They all need it.")
     warnings = _password_warnings(password)
-    warnings += [f"this backup is incomplete:\n{found}" for found in check_files(config.path)]
+    warnings += [f"this backup is incomplete:\n{found}" for found in check_damage(config.path)]
     for warning in warnings:
         say(f"warning: {warning}")
     files = _files_to_save(config, say)
@@ -222,7 +222,10 @@ async def restore(
         for file in damaged:
             say(f"warning: {file} is damaged, so it was not compared with the backup.")
         for file, repair in closed_files(folder / content["config"]).items():
-            say(f"warning: {file} only has the wrong permissions. Instead of restoring, {repair}.")
+            say(
+                f"warning: {file} has the wrong owner or permissions. If that is the only fault, a"
+                f" restore is not needed: {repair}."
+            )
         effect = "The databases are kept" if files_only else "Later receipts and samples are lost"
         say(f"The backup was made on {utc(content['at'])}. {effect}.")
         say("No other machine may still run with these keys.")

@@ -31,7 +31,7 @@ def owner_of(config_path: Path) -> Owner | None:
     """Return the user who runs a machine; None if that is root, or if there is no machine."""
     # `restore` can bring back a lost `rackstream.toml`.
     owner = Owner.of(config_path) or Owner.of(config_path.with_name("keys"))
-    served_by = Owner.of(config_path.with_name("var") / "logs")
+    served_by = _served_by(config_path)
     if owner is None or owner.uid == 0:
         return None
     if served_by is None:
@@ -40,12 +40,20 @@ def owner_of(config_path: Path) -> Owner | None:
     return owner if served_by.uid != 0 else None
 
 
+def _served_by(config_path: Path) -> Owner | None:
+    return Owner.of(config_path.with_name("var") / "logs")
+
+
+def _folders_of(config_path: Path) -> list[Path]:
+    """Data and keys may be links to another disk."""
+    folder = config_path.resolve().parent
+    return [folder, (folder / "var").resolve(), (folder / "keys").resolve()]
+
+
 def acting_for_owner(config_path: Path) -> AbstractContextManager[None]:
     """Let the machine's user own what root creates for the machine."""
-    path = config_path.resolve()
-    owner = owner_of(path)
-    # Data and keys may be links to another disk.
-    folders = [path.parent, path.with_name("var"), path.with_name("keys")]
+    owner = owner_of(config_path.resolve())
+    folders = _folders_of(config_path)
     if owner and owner.home:
         folders.append(owner.home)
     return ownership.acting_for(owner, *folders)
@@ -117,12 +125,15 @@ def _can_use(user: Owner, path: Path, needed: int) -> bool:
 
 def describe_repair(config_path: Path, path: Path) -> str:
     """Say how to get at a file of the machine, or at the closed folder above it."""
-    owner = owner_of(config_path)
-    if owner is None or os.geteuid() not in (0, owner.uid):
-        return f"run this as {owner.name if owner else 'root'}, who runs this machine"
+    # Root may have taken `rackstream.toml` itself.
+    owner = owner_of(config_path) or _served_by(config_path)
     closed = next(filter(os.path.exists, (path, *path.absolute().parents)))
-    if not closed.resolve().is_relative_to(config_path.resolve().parent):
-        return f"give {owner.name} access to it, or choose another path"
+    folders = _folders_of(config_path)
+    is_inside = any(map(closed.resolve().is_relative_to, folders))
+    if not (is_inside and (owner or Owner.of(config_path))):
+        return "give this user access to it, or choose another path"
+    if owner is None or owner.uid == 0 or os.geteuid() not in (0, owner.uid):
+        return f"run this as {owner.name if owner else 'root'}, who runs this machine"
     quoted = shlex.quote(str(closed))
     if closed.stat().st_uid == owner.uid:
         return f"run `chmod -R u+rwX {quoted}`"

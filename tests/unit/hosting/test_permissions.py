@@ -187,3 +187,22 @@ def test_naming_remedies__machine_of_root__tells_another_user_to_be_root(path):
 
     assert "run this as root" in said
     assert "chown" not in said
+
+
+@needs_root
+def test_naming_remedies__root_has_taken_the_file_of_a_served_machine__advises_chown(path):
+    (path.parent / "var/logs").mkdir(parents=True)
+    hand_over(path.parent)
+    os.chown(path, 0, 0)
+
+    assert f"`sudo chown -R {USER.name} {path}`" in error_of(path, lambda: config.read(path))
+
+
+@needs_root
+def test_check_damage__only_root_can_read_a_key__does_not_call_roots_backup_incomplete(path):
+    hand_over(path.parent)
+    os.chown(path.parent / "keys/keeper.json", 0, 0)
+
+    with permissions.acting_for_owner(path):
+        assert list(damage.check_damage(path)) == []
+        assert len(list(damage.check_files(path))) == 1

@@ -30,19 +30,24 @@ _OLDER_BACKUPS_FILE: Final = "older-backups.json"
 
 
 def check_files(config_path: Path) -> Iterator[Finding]:
-    """A missing file is only noted, because its owner may keep it elsewhere. So are wrong
-    permissions, unless they keep the services from their keys or their database."""
+    """Wrong permissions are only noted, unless they keep the services from running."""
     closed = closed_files(config_path)
-    remedies = {} if config_path in closed else dict(_remedies(config_path))
-    database = config_path.parent / DATABASE
+    unusable = {config_path} if config_path in closed else dict(_remedies(config_path))
     for file, repair in islice(closed.items(), _MAX_CLOSED_FILES):
         text = f"{file} has the wrong owner or permissions"
-        if file in (config_path, *remedies) or file.is_relative_to(database):
+        if file in unusable or file.is_relative_to(config_path.parent / DATABASE):
             yield bad("files", text, repair)
         else:
             yield noted("files", f"{text}: {repair}")
-    for file, remedy in remedies.items():
-        if not closed.keys().isdisjoint([file, *file.parents]):
+    if config_path not in closed:
+        yield from check_damage(config_path)
+
+
+def check_damage(config_path: Path) -> Iterator[Finding]:
+    """A missing file is only noted, because its owner may keep it elsewhere."""
+    closed = closed_files(config_path).keys()
+    for file, remedy in _remedies(config_path):
+        if not closed.isdisjoint([file, *file.parents]):
             continue
         if file.exists():
             yield bad("files", f"{file} is damaged", remedy)

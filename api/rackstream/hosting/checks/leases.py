@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import Final
 
 from rackstream.access import health
-from rackstream.chain.leases.book import LeaseReader
+from rackstream.chain.leases.book import LeaseBook, LeaseReader
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import ClusterStatus
 from rackstream.domain.leases.calendar import GpuCalendar
@@ -25,28 +25,32 @@ from rackstream.hosting.gpus import gpu_lists
 from rackstream.kit.cli.accounts import find_signer
 from rackstream.redaction import host_of, redacted
 from rackstream.service.preflight.findings import Finding, bad, good, noted, unchecked
-from rackstream.types import Epoch
+from rackstream.types import ClusterId, Epoch
 
 LEASES: Final = "leases"
 ACCESS: Final = "access"
 
 
-async def check_leases(config: Config, platform: Platform) -> list[Finding]:
-    """A finding is bad only if rent is being refunded, or a lessee who pays is locked out."""
+async def check_leases(
+    config: Config, platform: Platform, reader: LeaseReader | None = None
+) -> list[Finding]:
+    """A finding is bad only if rent is being refunded, or a lessee who pays is locked out. A caller
+    that checks repeatedly passes its own `reader`, which keeps the events."""
     if config.listed is None or not platform.deployment.find("Leases"):
         return []
     try:
         epoch = epoch_at(await platform.now())
-        leases = await _open_leases(config, platform, epoch)
+        book = await (reader or LeaseReader(platform)).book()
+        leases = await _open_leases(platform, book, config.gpus.cluster_id, epoch)
         found = await _check_gpus(config, platform, leases, epoch)
         return [*found, *_check_access(config, leases, epoch)]
     except (RackstreamError, OSError) as error:
         return [unchecked(LEASES, f"are not checked: {error}")]
 
 
-async def _open_leases(config: Config, platform: Platform, epoch: Epoch) -> list[GpuLease]:
-    cluster_id = config.gpus.cluster_id
-    book = await LeaseReader(platform).book()
+async def _open_leases(
+    platform: Platform, book: LeaseBook, cluster_id: ClusterId, epoch: Epoch
+) -> list[GpuLease]:
     leases = [lease for lease in book.leases_in(cluster_id) if epoch < lease.until_epoch]
     is_retired = leases and (await platform.cluster(cluster_id)).status is ClusterStatus.RETIRED
     return [] if is_retired else leases
