@@ -24,7 +24,6 @@ from rackstream.chain.event_reader import EventReader
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
 from rackstream.concurrency import map_concurrently
-from rackstream.domain.revenue.recoveries import Recoveries
 from rackstream.domain.signing.eip712 import address_word, word
 from rackstream.errors import NotFound
 from rackstream.features.clusters.reader.blocks import MAX_CLUSTERS
@@ -33,6 +32,7 @@ from rackstream.features.portfolios.earnings import HolderWallets, ShareLedger
 from rackstream.features.portfolios.holdings.movements import Movement, movements_of
 from rackstream.features.portfolios.reader import PortfolioReader
 from rackstream.features.share_loans.contract import ShareLoans
+from rackstream.features.shares.recoveries import Recoveries
 from rackstream.features.trades.contract import ShareMarket
 from rackstream.formatting import price
 from rackstream.kit.caches import cached

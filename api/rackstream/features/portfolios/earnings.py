@@ -23,11 +23,11 @@ from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
 from rackstream.concurrency import map_concurrently
 from rackstream.domain.revenue.earned_income import INDEX_BITS, EarnedIncome, IncomeIndex
-from rackstream.domain.revenue.recoveries import Recoveries, Replacement
 from rackstream.domain.revenue.share_replay import LEDGER_EVENTS
 from rackstream.domain.revenue.stream_attribution import NOBODY
 from rackstream.errors import NotFound
 from rackstream.features.share_loans.contract import ShareLoanId, ShareLoans
+from rackstream.features.shares.recoveries import Recoveries, Replacement
 from rackstream.kit.caches import cached
 from rackstream.types import Address, ClusterId
 

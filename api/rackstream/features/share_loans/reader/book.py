@@ -8,8 +8,8 @@ from typing import Any, Final
 
 from rackstream.chain.contracts import DecodedEvent
 from rackstream.chain.followed_events import Groups
-from rackstream.domain.revenue.recoveries import Recoveries
 from rackstream.features.share_loans.contract import LoanOffer, RepaymentSource, ShareLoanId
+from rackstream.features.shares.recoveries import Recoveries
 from rackstream.types import DAY_SECONDS, Address, ClusterId
 
 OFFER_EVENTS: Final = ("OfferPosted", "OfferCancelled")

@@ -1,6 +1,6 @@
 """Which wallets are one investor's. A replacement is (cluster, lost wallet, new wallet)."""
 
-from rackstream.domain.revenue.recoveries import Recoveries, Replacement
+from rackstream.features.shares.recoveries import Recoveries, Replacement
 
 
 def recoveries(*replacements):
