@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from functools import cache
+from itertools import product
 from typing import Any
 
 from fastapi import APIRouter, FastAPI
 from fastapi.responses import RedirectResponse
+from fastapi.routing import APIRoute
 from fastapi_offline import FastAPIOffline
 
 from rackstream.service.web import problems
@@ -74,6 +76,19 @@ def _add_definitions(app: FastAPI, definitions: Mapping[str, Any]) -> None:
         known = document.setdefault("components", {}).setdefault("schemas", {})
         known.update(definitions)
         known[ProblemModel.__name__] = ProblemModel.model_json_schema(by_alias=True)
+        _restore_examples(app, document)
         return document
 
     app.openapi = openapi  # type: ignore[method-assign]
+
+
+def _restore_examples(app: FastAPI, document: dict[str, Any]) -> None:
+    """FastAPI drops every null from the document, so examples would lack required fields."""
+    for route in app.routes:
+        if not isinstance(route, APIRoute) or not route.include_in_schema:
+            continue
+        declared = route.responses.get(200, {}).get("content", {})
+        for method, (media_type, content) in product(route.methods, declared.items()):
+            if "example" in content:
+                answer = document["paths"][route.path_format][method.lower()]["responses"]["200"]
+                answer["content"][media_type]["example"] = content["example"]
