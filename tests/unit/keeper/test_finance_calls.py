@@ -147,13 +147,15 @@ async def test_due__investor_refused_by_a_rule__is_tried_once_a_day(
     await keeper_tasks.send_due()
     assert not raised.offering.subscriptionOf(raised.cluster_id, other_holder).isAllotted
 
-    (again,) = await keeper_tasks.due()
-    (same,) = await keeper_tasks.due()
+    (retry,) = await keeper_tasks.due()
+    (retry_on_the_same_day,) = await keeper_tasks.due()
     travel_to(int(chain.pending_timestamp) + DAY)
-    (later,) = await keeper_tasks.due()
+    (retry_on_the_next_day,) = await keeper_tasks.due()
+
     # A keeper makes no call twice for the same purpose.
-    assert again.purpose == same.purpose != later.purpose
-    assert again.can_wait
+    assert retry_on_the_same_day.purpose == retry.purpose
+    assert retry_on_the_next_day.purpose != retry.purpose
+    assert retry.can_wait
     assert "have refused 1 investor" in keeper_tasks.finders[0].warnings[0]
 
     # A week later, that investor is refunded and the others' money is paid out.

@@ -6,34 +6,24 @@ The node is a test double (`transmission_double.py`); the database is PostgreSQL
 from __future__ import annotations
 
 from dataclasses import replace
-from math import ceil
 from unittest.mock import AsyncMock
 
 import pytest
 import rlp
-from prometheus_client.parser import text_string_to_metric_families
 
 from rackstream.chain.transactions import SignedTransaction, Transaction
 from rackstream.domain.telemetry.epochs import epoch_end
 from rackstream.domain.telemetry.rounds import HAND_OVER_SECONDS, proposer_of
-from rackstream.errors import ChainTimeout, ChainUnavailable, ContractReverted, NodeRefused
-from rackstream.service.transactions import sender as sending
+from rackstream.errors import ChainUnavailable, ContractReverted
 from rackstream.service.transactions.remote_signer import SignerUnavailable
 from rackstream.service.transactions.sender import Call
 from rackstream.service.transactions.signers import LocalSigner
 from rackstream.store.agreements import SignedRoot
-from rackstream.store.database import Database
-from rackstream.store.posted_reports import CountedEpoch, Position
 from rackstream.store.transactions import TransactionState
 from rackstream.types import ROUND_SECONDS, Digest, Epoch, Signature
 from tests.unit.oracle.transmission_double import (
-    CLUSTER,
     EPOCH,
-    FEE_LIMIT,
-    FINALIZE,
     FIRST_NONCE,
-    GWEI,
-    NOW,
     OTHER_PAYER,
     OTHERS,
     PURPOSE,
@@ -42,16 +32,10 @@ from tests.unit.oracle.transmission_double import (
     SIGNER,
     Node,
     TransmitterSetup,
+    reporter,  # noqa: F401
 )
 
-
-@pytest.fixture
-async def reporter(database: Database, monkeypatch: pytest.MonkeyPatch) -> TransmitterSetup:
-    """A transmitter with one agreed report."""
-    monkeypatch.setattr(sending, "PAUSE_SECONDS", 0.0)
-    reporter = TransmitterSetup(database, Node())
-    await reporter.agree_on_report()
-    return reporter
+# ruff: noqa: F811
 
 
 async def test_run_once__agreed_report__sent_mined_settled(reporter):
@@ -321,43 +305,6 @@ async def test_run_once__would_revert__nothing_signed(reporter):
     assert await reporter.transaction_states() == ["pending"]
 
 
-async def test_run_once__base_fee_above_the_limit__waits_until_it_falls(reporter):
-    reporter.node.base_fee = FEE_LIMIT + GWEI
-    await reporter.run()
-    assert await reporter.transaction_states() == []
-    reporter.node.base_fee = FEE_LIMIT - 10 * GWEI
-    await reporter.run()
-    (stored,) = await reporter.transactions.of(PURPOSE)
-    assert stored.max_fee == FEE_LIMIT
-
-
-async def test_run_once__not_mined_for_long__replaced_with_a_25_percent_higher_fee(
-    reporter, monkeypatch
-):
-    await reporter.run()
-    monkeypatch.setattr(sending, "REPLACE_SECONDS", 0.0)
-    await reporter.run()
-    first, second = await reporter.transactions.of(PURPOSE)
-    assert first.nonce == second.nonce
-    assert second.max_fee == ceil(first.max_fee * 1.25)
-    assert second.max_priority_fee == ceil(first.max_priority_fee * 1.25)
-    assert reporter.node.pool[second.nonce] == second.raw
-    assert b'rackstream_transactions_total{event="replaced"} 1.0' in reporter.metrics.text()
-
-    reporter.node.mine()
-    await reporter.run()
-    assert await reporter.transaction_states() == ["displaced", "mined"]
-
-
-async def test_run_once__replacement_above_the_fee_limit__not_replaced(reporter, monkeypatch):
-    """The first fee is 2 × 45 + 1 gwei. A quarter more would exceed the limit of 100."""
-    reporter.node.base_fee = 45 * GWEI
-    await reporter.run()
-    monkeypatch.setattr(sending, "REPLACE_SECONDS", 0.0)
-    await reporter.run()
-    assert await reporter.transaction_states() == ["pending"]
-
-
 async def test_run_once__two_reports__one_after_the_other(reporter):
     later = replace(REPORT, root=Digest(b"\x02" * 32), epoch=Epoch(EPOCH + 1))
     promise = SignedRoot(
@@ -375,210 +322,12 @@ async def test_run_once__two_reports__one_after_the_other(reporter):
     assert nonces == [FIRST_NONCE, FIRST_NONCE + 1]  # The nonce is the second RLP field.
 
 
-def refused(words: str) -> NodeRefused:
-    return NodeRefused("eth_sendRawTransaction", -32000, words)
-
-
-async def test_run_once__rejected_for_long__signed_again_at_the_market_price(reporter, monkeypatch):
-    monkeypatch.setattr(sending, "REPLACE_SECONDS", 0.0)
-    reporter.node.refusal = refused("max fee per gas less than block base fee")
-    for base_fee in (GWEI, 3 * GWEI, 2 * GWEI, 2 * GWEI, GWEI, GWEI):
-        reporter.node.base_fee = base_fee
-        await reporter.run()
-        assert reporter.node.offered[-1] == 2 * base_fee + GWEI  # The tip is 1 gwei.
-    # There were three different fees, and a transaction is signed only once for each.
-    assert len(await reporter.transaction_states()) == 3
-    reporter.node.refusal = None
-    await reporter.run()
-    reporter.node.mine()
-    await reporter.run()
-    assert await reporter.is_settled()
-
-
-async def test_run_once__rejected_and_restarted_repeatedly__never_above_the_market_price(
-    reporter, monkeypatch
-):
-    monkeypatch.setattr(sending, "REPLACE_SECONDS", 0.0)
-    reporter.node.refusal = refused("txpool is full")
-    for _ in range(5):
-        await reporter.run(times=2)
-        reporter.restart()
-    assert set(reporter.node.offered) == {2 * reporter.node.base_fee + GWEI}
-
-
-async def test_run_once__replacement_underpriced__fee_raised_by_25_percent(reporter, monkeypatch):
-    monkeypatch.setattr(sending, "REPLACE_SECONDS", 0.0)
-    reporter.node.refusal = refused("replacement transaction underpriced")
-    await reporter.run(times=2)
-    first, second = await reporter.transactions.of(PURPOSE)
-    assert second.max_fee == ceil(first.max_fee * 1.25)
-    assert second.max_priority_fee == ceil(first.max_priority_fee * 1.25)
-
-
-async def test_run_once__nonce_too_low_from_a_lagging_node__nothing_else_signed(
-    reporter, monkeypatch
-):
-    monkeypatch.setattr(sending, "REPLACE_SECONDS", 0.0)
-    reporter.node.refusal = refused("nonce too low: next nonce 8, tx nonce 7")
-    await reporter.run()
-    reporter.node.base_fee = 2 * GWEI
-    await reporter.run()
-    assert await reporter.transaction_states() == ["pending"]
-
-
-async def test_run_once__node_times_out__not_replaced_before_it_answers(reporter, monkeypatch):
-    monkeypatch.setattr(sending, "REPLACE_SECONDS", 0.0)
-    monkeypatch.setattr(sending, "RESEND_SECONDS", 0.0)
-    reporter.node.refusal = ChainTimeout("eth_sendRawTransaction", 10)
-    for _ in range(3):
-        with pytest.raises(ChainTimeout):
-            await reporter.run()
-    assert await reporter.transaction_states() == ["pending"]
-
-
-async def test_run_once__dispute_window_over__figures_finalized(reporter):
-    reporter.node.put_report_on_chain()
-    await reporter.add_figures_final_at(NOW - 1, NOW, NOW + 1)
-    await reporter.run(times=3)
-    assert await reporter.transaction_states(FINALIZE) == ["pending"]
-    assert len(reporter.node.received) == 1
-
-    reporter.node.mine()
-    await reporter.run(times=3)
-    assert await reporter.transaction_states(FINALIZE) == ["mined"]
-    assert len(reporter.node.received) == 1
-
-
-async def test_run_once__mined__cost_counted_once_for_each_purpose(reporter):
-    """The node's double charges 80,000 gas at 2 gwei for each transaction."""
-    await reporter.run()
-    reporter.node.mine()
-    await reporter.add_figures_final_at(NOW - 1)
-    await reporter.run(times=2)
-    reporter.node.mine()
-    await reporter.run(times=2)
-    costs = {
-        (sample.name, sample.labels["purpose"]): sample.value
-        for family in text_string_to_metric_families(reporter.metrics.text().decode())
-        for sample in family.samples
-        if "purpose" in sample.labels
-    }
-    for purpose in ("report", "finalize"):
-        assert costs["rackstream_gas_used_count", purpose] == 1
-        assert costs["rackstream_gas_used_sum", purpose] == 80_000
-        assert costs["rackstream_gas_cost_wei_sum", purpose] == 80_000 * 2 * GWEI
-    # Kept for the forecast of what the next day costs.
-    stored = await reporter.transactions.gas_used_since(at_ms=0)
-    assert [(use.transactions, use.gas) for use in stored] == [(1, 80_000)] * 2
-
-
-async def test_run_once__dispute_window_not_over__waits(reporter):
-    reporter.node.put_report_on_chain()
-    await reporter.add_figures_final_at(NOW + 1)
-    await reporter.run()
-    assert reporter.node.received == []
-
-
-async def test_run_once__report_and_figures_due__report_first(reporter):
-    await reporter.add_figures_final_at(NOW - 1)
-    await reporter.run()
-    assert await reporter.transaction_states() == ["pending"]
-    assert await reporter.transaction_states(FINALIZE) == []
-
-    reporter.node.mine()
-    await reporter.run()
-    assert await reporter.transaction_states() == ["mined"]
-    assert await reporter.transaction_states(FINALIZE) == ["pending"]
-
-
-async def test_run_once__report_due_while_another_transaction_is_pending__waits_for_it(database):
-    reporter = TransmitterSetup(database, Node())
-    await reporter.add_figures_final_at(NOW - 1)
-    await reporter.run()
-    await reporter.agree_on_report()
-    await reporter.run(times=3)
-    assert await reporter.transaction_states() == []
-    assert await reporter.transaction_states(FINALIZE) == ["pending"]
-
-    reporter.node.mine()
-    await reporter.run()
-    assert await reporter.transaction_states() == ["pending"]
-    assert await reporter.transaction_states(FINALIZE) == ["mined"]
-
-
-async def test_run_once__report_while_another_transaction_is_stuck__takes_its_nonce(
-    database, monkeypatch
-):
-    reporter = TransmitterSetup(database, Node())
-    await reporter.add_figures_final_at(NOW - 1)
-    await reporter.run()
-    await reporter.agree_on_report()
-    monkeypatch.setattr(sending, "REPLACE_SECONDS", 0.0)
-    await reporter.run()
-    (stuck,) = await reporter.transactions.of(FINALIZE)
-    (report,) = await reporter.transactions.of(PURPOSE)
-    assert report.nonce == stuck.nonce
-    assert report.max_fee > stuck.max_fee
-
-    reporter.node.mine()
-    await reporter.run()
-    assert await reporter.transaction_states() == ["mined"]
-    assert await reporter.transaction_states(FINALIZE) == ["displaced", "pending"]
-
-
-async def test_run_once__figures_due__finalized_only_in_the_own_round(reporter):
-    """Four reporters take turns. The order depends on the pending epoch and the cluster."""
-    reporter.node.put_report_on_chain()
-    reporter.node.reporters = (SIGNER.address, *OTHERS)
-    await reporter.add_figures_final_at(NOW)
-    due_rounds = []
-    for round_ in range(8):
-        reporter.clock.set_ms((NOW + 60 * round_ + 59) * 1_000)
-        reporter.node.pool.clear()
-        if await reporter.transmitter.finalizer.due() is not None:
-            due_rounds.append(round_)
-    pending_epoch = EPOCH - 10
-    first_own_round = -(pending_epoch + CLUSTER) % 4
-    assert due_rounds == [first_own_round, first_own_round + 4]
-
-
-async def test_run_once__oldest_epoch_disputed__finalized_after_the_settlement(reporter):
-    reporter.node.put_report_on_chain()
-    await reporter.add_figures_final_at(NOW - 2, NOW - 1)
-    epoch = Epoch(EPOCH - 10)  # The epoch and root of the first of those figures.
-    root = Digest(b"\x40" * 32)
-    held = CountedEpoch(CLUSTER, epoch, root, figures=0, is_final=False, is_held=True)
-    position = Position(block_number=9, block_hash=Digest(b"\x44" * 32))
-    await reporter.reports.advance(position, [], [held])
-    await reporter.run(times=3)
-    assert reporter.node.received == []
-    assert reporter.node.finalizable_calls == 0
-
-    await reporter.reports.advance(position, [], [replace(held, is_held=False)])
-    await reporter.run()
-    assert await reporter.transaction_states(FINALIZE) == ["pending"]
-    assert reporter.node.finalizable_calls == 1
-
-
-async def test_run_once__not_a_reporter__finalizes_nothing(reporter):
-    reporter.node.put_report_on_chain()
-    reporter.node.reporters = OTHERS
-    await reporter.add_figures_final_at(NOW - 1)
-    await reporter.run()
-    assert reporter.node.received == []
-
-
 async def test_states__each__is_accepted_by_the_table(reporter):
     await reporter.run()
     (stored,) = await reporter.transactions.of(PURPOSE)
     for state in TransactionState:
         await reporter.transactions.update(stored.hash, state)
         assert await reporter.transaction_states() == [state]
-
-
-@pytest.mark.parametrize(("old", "market", "new"), [(0, 0, 0), (1, 0, 2), (4, 0, 5), (4, 9, 9)])
-def test_replacement_fee__any_fee__is_25_percent_more_rounded_up_or_the_market(old, market, new):
-    assert sending._replacement_fee(old, market) == new
 
 
 async def test_refresh_outcomes__still_in_the_pool__stays_pending(reporter):

@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from types import SimpleNamespace
 from typing import cast
 
+import pytest
 import rlp
 
 from rackstream.chain.client import ChainClient
@@ -18,6 +19,7 @@ from rackstream.oracle.monitoring.metrics import Metrics
 from rackstream.oracle.onchain.chain_watch import ChainSnapshot, ChainWatch
 from rackstream.oracle.onchain.finalizer import Finalizer
 from rackstream.oracle.onchain.transmitter import Transmitter
+from rackstream.service.transactions import sender as sending
 from rackstream.service.transactions.sender import Sender
 from rackstream.service.transactions.signers import LocalSigner, SigningAccount
 from rackstream.store.agreements import AgreedReport, AgreementStore, SignedRoot
@@ -253,3 +255,12 @@ class TransmitterSetup:
 
     async def is_settled(self) -> bool:
         return not await self.agreements.unsettled()
+
+
+@pytest.fixture
+async def reporter(database: Database, monkeypatch: pytest.MonkeyPatch) -> TransmitterSetup:
+    """A transmitter with one agreed report."""
+    monkeypatch.setattr(sending, "PAUSE_SECONDS", 0.0)
+    reporter = TransmitterSetup(database, Node())
+    await reporter.agree_on_report()
+    return reporter

@@ -185,20 +185,36 @@ def _by_gpu_and_time(samples: Columns) -> _Positions:
 def _out_of_step(parts: Sequence[_Part], counts: NDArray[Any], readings: Columns) -> _Positions:
     """Find the nodes that have two readings at the same time, or a decreasing energy counter.
     `readings` must be sorted by node and time."""
+    repeating = _with_repeated_time(readings)
+    return np.concatenate([repeating, *_with_falling_counter(parts, counts, readings)])
+
+
+def _with_repeated_time(readings: Columns) -> NDArray[Any]:
+    node = readings["gpu"]
+    at = readings["at"]
+    is_same_node = node[1:] == node[:-1]
+    is_same_time = at[1:] == at[:-1]
+    repeating: NDArray[Any] = node[1:][is_same_node & is_same_time]
+    return repeating
+
+
+def _with_falling_counter(
+    parts: Sequence[_Part], counts: NDArray[Any], readings: Columns
+) -> Iterator[NDArray[Any]]:
+    """Compare each reading's counters with the next one's. Nodes of one size form one matrix, with
+    a row for each reading and a column for each GPU."""
     energy = np.concatenate([part.columns.values["energy_mj"] for part in parts]).view(np.uint8)
     starts = (np.cumsum(counts, dtype=np.intp) - counts).take(readings["batch"])
     node = readings["gpu"]
-    at = readings["at"]
     sizes = counts.take(readings["batch"])
-    nodes = [node[1:][(node[1:] == node[:-1]) & (at[1:] == at[:-1])]]
     for size in np.flatnonzero(np.bincount(sizes)).tolist():
         chosen = np.flatnonzero(sizes == size)
         counters = items_at(energy.data, 8 * starts.take(chosen), np.dtype(("<u8", (size,))))
-        falls = np.flatnonzero(counters[1:] < counters[:-1]) // size
-        before = node.take(chosen.take(falls))
-        after = node.take(chosen.take(falls + 1))
-        nodes.append(after[after == before])
-    return np.concatenate(nodes)
+        falling_cells = np.flatnonzero(counters[1:] < counters[:-1])
+        falling_rows = falling_cells // size
+        before = node.take(chosen.take(falling_rows))
+        after = node.take(chosen.take(falling_rows + 1))
+        yield after[after == before]
 
 
 def _whole_node_sizes(rows: NDArray[np.int32], sizes: _Positions) -> _Positions:

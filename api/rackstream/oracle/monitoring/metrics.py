@@ -16,6 +16,13 @@ _EPOCH_SECONDS = (10, 30, 60, 120, 150, 180, 240, 300, 600, 1_800, 3_600, 10_800
 class Metrics(SendingMetrics):
     def __init__(self) -> None:
         super().__init__("rackstream")
+        self._declare_samples()
+        self._declare_agreements()
+        self._declare_clusters()
+        self._declare_chain()
+        self.ready = self._gauge("rackstream_ready", "1 if the reporter is ready to work.")
+
+    def _declare_samples(self) -> None:
         self._batches = self._counter(
             "rackstream_batches_total",
             "Batches received from agents, by outcome: stored, duplicate or the error code.",
@@ -25,6 +32,8 @@ class Metrics(SendingMetrics):
         self._archive_failures = self._counter(
             "rackstream_archive_failures_total", "Failed attempts to write or read the archive."
         )
+
+    def _declare_agreements(self) -> None:
         self.proposals = self._counter(
             "rackstream_proposals_total",
             "Proposals received from peers, by answer: signed or the reason for the refusal.",
@@ -65,6 +74,11 @@ class Metrics(SendingMetrics):
             "Seconds from an epoch's end to the block with its report; all reports.",
             _EPOCH_SECONDS,
         )
+        # Start the series at 0: `rate` and `increase` miss the first event of a new series.
+        for outcome in ("quorum", "none"):
+            self._agreements.labels(outcome)
+
+    def _declare_clusters(self) -> None:
         self._age = self._gauge(
             "rackstream_report_age_seconds",
             "Seconds since the end of a cluster's newest epoch on chain.",
@@ -96,6 +110,8 @@ class Metrics(SendingMetrics):
             " none if the epoch is disputed.",
             "cluster",
         )
+
+    def _declare_chain(self) -> None:
         self._gas = self._summary(
             "rackstream_gas_used",
             "Gas of the mined transactions, by purpose: report or finalize.",
@@ -132,11 +148,6 @@ class Metrics(SendingMetrics):
             "1 if the signer works, by what it signs: reports or transactions.",
             "signs",
         )
-        self.ready = self._gauge("rackstream_ready", "1 if the reporter is ready to work.")
-
-        # Start the series at 0: `rate` and `increase` miss the first event of a new series.
-        for outcome in ("quorum", "none"):
-            self._agreements.labels(outcome)
 
     def expect_peers(self, peers: Collection[str], reasons: Collection[str]) -> None:
         """Create these peers' counters at 0, so that Prometheus notices their first increase."""

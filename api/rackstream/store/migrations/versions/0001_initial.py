@@ -10,6 +10,12 @@ down_revision = None
 
 
 def upgrade() -> None:
+    _create_inputs()
+    _create_reports()
+    _create_references()
+
+
+def _create_inputs() -> None:
     op.create_table(
         "batches",
         sa.Column("position", sa.BigInteger(), sa.Identity(always=True), nullable=False),
@@ -70,6 +76,9 @@ def upgrade() -> None:
         sa.CheckConstraint("singleton", name=op.f("ck_identity_singleton")),
         sa.PrimaryKeyConstraint("singleton", name=op.f("pk_identity")),
     )
+
+
+def _create_reports() -> None:
     op.create_table(
         "proposals",
         sa.Column("root", sa.LargeBinary(), nullable=False),
@@ -128,6 +137,10 @@ def upgrade() -> None:
         sa.UniqueConstraint("hash", name=op.f("uq_transactions_hash")),
     )
     op.create_index(op.f("ix_transactions_root"), "transactions", ["root"], unique=False)
+
+
+def _create_references() -> None:
+    """These tables have foreign keys to the others."""
     op.create_table(
         "agreed",
         sa.Column("reporter_set_id", sa.BigInteger(), nullable=False),
