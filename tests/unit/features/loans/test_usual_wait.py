@@ -1,5 +1,8 @@
 """How long after its last surplus a cluster's loans may be behind without a warning."""
 
+from datetime import date, timedelta
+from itertools import pairwise
+
 import pytest
 
 from rackstream.features.loans.usual_wait import usual_wait_seconds
@@ -13,7 +16,9 @@ RHYTHMS = {
     "daily, after two stops long ago": ([1, 20, *range(40, 120)], 1.2),
     "weekly": (range(7, 50, 7), 8.4),
     "a first monthly invoice": ([30], 36),
+    "a first invoice for ten days": ([10], 36),
     "two customers' first invoices": ([30, 33], 36),
+    "daily, from the start": ([1, 2, 3], 1.2),
     "monthly": ([30, 61, 89, 120], 37.2),
     "a first quarterly invoice": ([90], 40),
     "quarterly": ([90, 180, 270], 0),
@@ -26,3 +31,14 @@ def test_usual_wait__of_a_rhythm__is_its_repeated_gap_plus_a_fifth(days, wait_da
     surpluses = [day * DAY for day in reversed(days)]
 
     assert usual_wait_seconds(surpluses, live_at=0) == round(wait_days * DAY)
+
+
+@pytest.mark.parametrize("paydays", [[1], [1, 4]], ids=["one customer", "two customers"])
+def test_usual_wait__monthly_invoices_after_any_go_live__covers_each_wait(paydays):
+    days = [date(2027, 1, 1) + timedelta(days=number) for number in range(365 + 150)]
+    for first in range(365):
+        paid = [n * DAY for n in range(first + 1, first + 150) if days[n].day in paydays]
+
+        for count, (last, following) in enumerate(pairwise(paid), start=1):
+            usual = usual_wait_seconds(paid[:count][::-1], live_at=first * DAY)
+            assert following - last < usual, f"live on {days[first]}, invoice {count}"
