@@ -137,7 +137,9 @@ def test_advice__partial_delivery__names_the_late_batch_and_the_loss(story):
     platform = story.platform
     go_live(story, gpus=7)
     platform.simulate(1, days=9, rent=2.6)
+    list_gpus(story, 12)
     story.stage("the first batch is tested")
+    assert "awaits 5 more GPUs" in story.notice(TRUSTEE, "gpus-due").text
     assert "registers 5 more GPUs" in story.follow(SUPPLIER, "acceptance-due")
     assert "7 of 12 GPUs run" in story.send("cluster outlook 1")
 
@@ -153,6 +155,7 @@ def test_advice__partial_delivery__names_the_late_batch_and_the_loss(story):
     with platform.branch():
         assert "That is too late" in register_gpus(story, 12)
     story.stage("the second batch is late")
+    assert "gpus-due" not in story.kinds(TRUSTEE)
     assert "That is too late" in story.notice(SUPPLIER, "acceptance-due").text
 
     platform.simulate(1, days=14, rent=2.6)

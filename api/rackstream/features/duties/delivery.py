@@ -70,9 +70,29 @@ def going_live(
         yield Notice(Kind.GO_LIVE_DUE, WARNING, cluster.id, text, action, deadline=deadline)
     elif not has_scheduled_gpus:
         text = f"The shares are sold: get the list of GPUs from the operator. {cost}"
-        command = f"cluster spec schedule {cluster.id} --gpus gpus.json"
-        action = action_in("Register the GPUs", cluster.id, "/offering", command)
+        action = _register(cluster.id)
         yield Notice(Kind.GPUS_DUE, WARNING, cluster.id, text, action, deadline=deadline)
+
+
+def _register(cluster_id: ClusterId) -> Action:
+    command = f"cluster spec schedule {cluster_id} --gpus gpus.json"
+    return action_in("Register the GPUs", cluster_id, "/offering", command)
+
+
+def later_batch(acceptance: Acceptance) -> Iterator[Notice]:
+    """Tell the trustee of a live cluster by when it must register the missing GPUs."""
+    if not acceptance.unregistered_gpus or acceptance.is_late:
+        return
+    cluster_id = acceptance.offering.cluster_id
+    deadline = acceptance.register_by
+    text = (
+        f"The offering awaits {counted(acceptance.unregistered_gpus, 'more GPU')}: get the list of"
+        f" all GPUs from the operator. Those that are registered after {utc(deadline)} cannot pass"
+        " their test in time, and are not paid for."
+    )
+    severity = WARNING if deadline - acceptance.now <= _LAST_DAYS_SECONDS else INFO
+    action = _register(cluster_id)
+    yield Notice(Kind.GPUS_DUE, severity, cluster_id, text, action, deadline=deadline, key="later")
 
 
 def cancellation(cluster_id: ClusterId, risk: Risk) -> Notice:
