@@ -11,7 +11,7 @@ from tests.support.servers.inboxes import Webhook
 OWNER, SENIOR, JUNIOR, HOLDER, SMALL_HOLDER, BIDDER = (f"TEST::{n}" for n in range(1, 7))
 TRUSTEE = "TEST::61"
 USD = 10**6
-MONTHLY_INVOICE = [0] * 29 + [9_677]
+MONTHLY_INVOICE = 9_677
 SENIOR_LOAN = {"rank": 1, "maxPrincipal": "$75,000", "maxRate": "11%", "refinanceable": True}
 JUNIOR_LOAN = {"rank": 2, "maxPrincipal": "$25,000", "maxRate": "17%"}
 
@@ -30,13 +30,24 @@ def borrow(story, loans):
     assert "No prospectus" in story.send("trade buy 1 --shares 700", HOLDER)
 
 
+def pledge(story):
+    """SMALL_HOLDER buys ten shares, and borrows $100 from BIDDER against five of them."""
+    story.cast(bidder=BIDDER, small_holder=SMALL_HOLDER)
+    story.send("trade buy 1 --shares 10", SMALL_HOLDER)
+    story.send("share-loan offer 1 --dollars 100 --limit 20 --rate-bps 900 --notice-days 7", BIDDER)
+    story.send(f"share-loan admit 1 --borrower {SMALL_HOLDER}", "TEST::0")
+    (offer,) = story.platform.share_loans(1).offers
+    story.send(f"share-loan borrow {offer.offer_id} --dollars 100", SMALL_HOLDER)
+
+
 def test_advice__monthly_invoices__is_calm_until_one_is_missing(story):
     platform = story.platform
     borrow(story, {SENIOR: SENIOR_LOAN})
-    for month in (1, 2):
-        platform.simulate(1, revenue=MONTHLY_INVOICE[:29])
-        story.stage(f"the day before invoice {month}", is_healthy=True)
-        platform.simulate(1, revenue=MONTHLY_INVOICE[29:])
+    # The cluster has gone live ten days before the month ends.
+    for days in (10, 30):
+        platform.simulate(1, days=days - 1, revenue=0)
+        story.stage(f"the day before the invoice for {days} days", is_healthy=True)
+        platform.simulate(1, days=1, revenue=MONTHLY_INVOICE * days // 30)
 
     platform.simulate(1, days=3, revenue=0)
     story.stage("three days after an invoice", is_healthy=True)
@@ -48,7 +59,7 @@ def test_advice__monthly_invoices__is_calm_until_one_is_missing(story):
     assert "Cluster 1: Loan awaits income" not in hook.titles
 
     platform.simulate(1, days=34, revenue=0)
-    platform.pay(1, 9_677).send()
+    platform.pay(1, MONTHLY_INVOICE).send()
     story.stage("an invoice comes a week late")
     assert story.notice(SENIOR, "late-loan").weight == "warning"
 
@@ -62,9 +73,9 @@ def test_advice__monthly_invoices__is_calm_until_one_is_missing(story):
 
 def test_advice__default_with_two_loans__leads_the_junior_lender_to_a_sale(story):
     platform = story.platform
-    story.cast(junior=JUNIOR, bidder=BIDDER, small_holder=SMALL_HOLDER)
+    story.cast(junior=JUNIOR)
     borrow(story, {SENIOR: SENIOR_LOAN, JUNIOR: JUNIOR_LOAN})
-    story.send("trade buy 1 --shares 10", SMALL_HOLDER)
+    pledge(story)
     platform.simulate(1, days=3, revenue=400)
     story.stage("daily income", is_healthy=True)
 
@@ -101,7 +112,8 @@ def test_advice__default_with_two_loans__leads_the_junior_lender_to_a_sale(story
         assert "can withdraw $93,000.00" in story.follow(BIDDER, "lapsed-bid")
 
     story.follow(JUNIOR, "auction")
-    story.stage("sold")
+    story.send("share-loan repay 1", SMALL_HOLDER)
+    story.stage("sold, with the collateral of a repaid loan")
     story.follow(JUNIOR, "money-waiting")
     unpaid = re.search(r"Loan 3 has ended with (\S+ unpaid)", story.notice(JUNIOR, "sold").text)[1]
     assert f"ended, {unpaid}" in story.send("loan list")
@@ -119,6 +131,8 @@ def test_advice__refinancing__follows_the_new_loan(story):
     new_lender = JUNIOR
     story.cast(new_lender=new_lender)
     borrow(story, {SENIOR: SENIOR_LOAN})
+    pledge(story)
+    story.send("vote delegate 1", SMALL_HOLDER)
 
     def earn(days):
         platform.simulate(1, days=days, revenue=322)

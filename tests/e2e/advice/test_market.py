@@ -86,6 +86,16 @@ def test_advice__called_loan__leads_a_bidder_to_the_collateral(story):
     assert "cheaper-collateral" not in story.kinds(BIDDER)
     assert "drawn-loan" not in story.kinds(LENDER)
 
+    platform.simulate(1, 2, utilisation=0.8, rent=2)
+    story.stage("no keeper lowers the price")
+    assert "now to $288.00" in story.notice(LENDER, "stalled-auction").text
+    story.follow(LENDER, "stalled-auction")
+
+    story.send("share-loan set-price 1 --price 95", HOLDER)
+    story.stage("the borrower asks what is bid")
+    assert "cheaper-collateral" in story.kinds(BIDDER)
+    assert "stalled-auction" not in story.kinds(LENDER)
+
     story.send("share-loan set-price 1 --price 90", HOLDER)
     story.stage("the borrower asks less than the bid")
     assert "now at $90.00 per share" in story.notice(HOLDER, "called-loan").text

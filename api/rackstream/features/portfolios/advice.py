@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from rackstream.features.auctions.messages import describe_opening_bid
@@ -10,6 +10,8 @@ from rackstream.features.auctions.reader import Stage, enforceable_loan
 from rackstream.features.notices.notice import INFO, Action, Kind, Notice, see
 from rackstream.features.notices.reader import NoticeReader
 from rackstream.features.portfolios.account import AccountReading
+from rackstream.features.portfolios.market.loan_notices import see_loan
+from rackstream.features.share_loans.reader.positions import LoanPosition
 from rackstream.features.votes.voter import read_voter
 from rackstream.features.votes.waiting import WaitingVote
 from rackstream.formatting import UNIT, dollars
@@ -84,7 +86,9 @@ def without_remedy(notice: Notice) -> Notice:
 
 
 def for_voter(
-    notices: Sequence[Notice], waiting: Sequence[WaitingVote], pledged: Collection[ClusterId]
+    notices: Sequence[Notice],
+    waiting: Sequence[WaitingVote],
+    pledged: Mapping[ClusterId, LoanPosition],
 ) -> Iterator[Notice]:
     """Adapt the notices about votes to one holder. Drop or downgrade those that need no action. In
     the clusters in `pledged`, add a hint that shares used as collateral cannot vote."""
@@ -96,6 +100,10 @@ def for_voter(
             yield replace(notice, severity=INFO, action=action)
         elif notice.kind in (Kind.DELEGATION, Kind.OBJECTION) and notice.cluster_id in pledged:
             hint = "Shares in your loan wallet count only if you repay and release them first."
-            yield replace(notice, text=f"{notice.text} {hint}")
+            action = notice.action
+            if notice.kind is Kind.DELEGATION and notice.key not in asked:
+                # The holder has nothing else to delegate.
+                action = see_loan(pledged[notice.cluster_id])
+            yield replace(notice, text=f"{notice.text} {hint}", action=action)
         elif notice.kind is not Kind.DELEGATION or notice.key in asked:
             yield notice

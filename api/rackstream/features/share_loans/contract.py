@@ -76,6 +76,10 @@ class StoredShareLoan(NamedTuple):
     ask_until: int
     asker: Address
 
+    def is_worth_lowering_to(self, price_usd6: int) -> bool:
+        """At its floor, an auction's price follows the debt. A step of some cents is no use."""
+        return 100 * price_usd6 <= 99 * self.auction_usd6_per_share
+
 
 class RepaymentSource(IntEnum):
     """Where a repayment came from. Mirrors the enum IShareLoans.RepaymentSource."""

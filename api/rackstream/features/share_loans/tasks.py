@@ -83,8 +83,7 @@ class ShareLoanTasks(TaskFinder):
         step = contract.step("lower", *loan.id, text=f"Lower the auction price of loan {name}.")
         if loan.notice_ends_at and (price := await simulate(step)):
             stored = await contract.loan_of(loan.id)
-            # At its floor the price follows the debt. Do not lower it by cents every day.
-            if 100 * price <= 99 * stored.auction_usd6_per_share:
+            if stored.is_worth_lowering_to(price):
                 steps[f"lower-price/{name}/{stored.lower_from_at}"] = step
         return steps
 

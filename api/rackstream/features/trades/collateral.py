@@ -42,7 +42,12 @@ class CollateralSale:
 
 
 def best_bargain(
-    sales: Iterable[CollateralSale], buyer: Address, *, units: int, price_usd6: int
+    sales: Iterable[CollateralSale],
+    buyer: Address,
+    *,
+    units: int,
+    price_usd6: int,
+    min_saving_usd6: int = CENT,
 ) -> CollateralSale | None:
     """Choose the sale that saves the most on a purchase of `units` at this price. A tiny sale at a
     lower price thus cannot hide a large one."""
@@ -50,8 +55,13 @@ def best_bargain(
     def saving_usd6(sale: CollateralSale) -> int:
         return (price_usd6 - sale.price_usd6) * min(units, sale.units) // UNIT
 
-    cheaper = (sale for sale in sales if sale.borrower != buyer and saving_usd6(sale) >= CENT)
-    return max(cheaper, key=saving_usd6, default=None)
+    bargains = (
+        sale
+        for sale in sales
+        if sale.borrower != buyer and saving_usd6(sale) >= min_saving_usd6
+        if price_usd6 * min(units, sale.units) // UNIT >= CENT
+    )
+    return max(bargains, key=lambda sale: (saving_usd6(sale), sale.units), default=None)
 
 
 @dataclass(frozen=True, slots=True)

@@ -92,7 +92,8 @@ async def plan_purchase(context: ShareLoanContext, loan: ShareLoanId, units: int
         cluster_id=loan.cluster_id,
         buys=True,
         units=units,
-        price_usd6=position.price_usd6,
+        worst_usd6=position.price_usd6,
+        average_usd6=position.price_usd6,
     )
     plan = await with_other_offers(plan, deal, ShareOfferReader(platform), context.moment.head)
     return await with_book_value(plan, platform, NoticeReader(platform), position.price_usd6)

@@ -81,6 +81,14 @@ class LoanHistory:
     is_open: bool = True
     is_released: bool = False
 
+    @property
+    def lenders(self) -> set[Address]:
+        """All wallets that have made or been given one of the borrower's loans."""
+        events = (entry.event for entry in self.entries)
+        return {
+            event.fields["lender"] for event in events if event.name in ("Borrowed", "Assigned")
+        }
+
     def latest_day(self, now: int) -> Iterator[LoanEntry]:
         """Yield the current loan's events of the last 24 hours, newest first."""
         for entry in reversed(self.entries):

@@ -15,9 +15,9 @@ from rackstream.domain.terms import Risk, grave_risk
 from rackstream.features.trades.collateral import best_bargain
 from rackstream.features.trades.contract import ShareOffer
 from rackstream.features.trades.messages import describe_remainder
-from rackstream.features.trades.orders import Take, units_of
+from rackstream.features.trades.orders import Order, Take, units_of
 from rackstream.features.trades.reader import PostedShareOffer, ShareOfferReader, short_id
-from rackstream.formatting import counted, price, share_count
+from rackstream.formatting import UNIT, counted, price, share_count
 from rackstream.types import Address
 
 _OFFERS_NAMED: Final = 3
@@ -25,13 +25,14 @@ _OFFERS_NAMED: Final = 3
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Deal:
-    """An account's side of a trade or a new offer. `price_usd6` is its worst price per share."""
+    """An account's side of a trade or a new offer. Its prices are per share."""
 
     account: Address
     cluster_id: int
     buys: bool
     units: int
-    price_usd6: int
+    worst_usd6: int
+    average_usd6: int
 
     @classmethod
     def at(cls, offer: ShareOffer, account: Address, units: int) -> Deal:
@@ -41,7 +42,8 @@ class Deal:
             cluster_id=offer.cluster_id,
             buys=offer.is_sale != (account == offer.maker),
             units=units,
-            price_usd6=offer.price_usd6,
+            worst_usd6=offer.price_usd6,
+            average_usd6=offer.price_usd6,
         )
 
     @classmethod
@@ -49,13 +51,15 @@ class Deal:
         """The deal of an order in one cluster."""
         offers = sorted((take.offer.terms for take in takes), key=lambda offer: offer.price_usd6)
         worst = offers[-1] if offers[0].is_sale else offers[0]
-        return cls.at(worst, taker, units_of(takes))
+        units = units_of(takes)
+        average_usd6 = sum(take.units * take.offer.terms.price_usd6 for take in takes) // units
+        return replace(cls.at(worst, taker, units), average_usd6=average_usd6)
 
     def is_reversed_by(self, own: ShareOffer) -> bool:
         """Whether the account's own offer would undo this deal at a loss."""
         if self.buys:
-            return own.is_sale and own.price_usd6 < self.price_usd6
-        return not own.is_sale and own.price_usd6 > self.price_usd6
+            return own.is_sale and own.price_usd6 < self.worst_usd6
+        return not own.is_sale and own.price_usd6 > self.worst_usd6
 
 
 async def with_other_offers(
@@ -96,16 +100,30 @@ def _describe_own(offer: PostedShareOffer, deal: Deal) -> str:
     return grave_risk(f"{text} {loss} {remedy}", heading=heading, cluster_id=deal.cluster_id)
 
 
+async def describe_collateral(
+    order: Order, buyer: Address, reader: ShareOfferReader, block: Block
+) -> str:
+    """Name the cheapest collateral to a buyer who finds no offer. Empty if none is for sale."""
+    for sale in await reader.collateral.for_sale(block, order.cluster_id):
+        units = order.amount * UNIT // sale.price_usd6 if order.is_in_dollars else order.amount
+        if units and sale.borrower != buyer:
+            return (
+                f"A loan’s collateral is for sale at {price(sale.price_usd6)} per share. Choose it"
+                f" on the cluster’s market page, or run `{sale.command(units)}`."
+            )
+    return ""
+
+
 async def _warn_collateral(deal: Deal, reader: ShareOfferReader, block: Block) -> list[Risk]:
     if not deal.buys:
         return []
     sales = await reader.collateral.for_sale(block, deal.cluster_id)
-    sale = best_bargain(sales, deal.account, units=deal.units, price_usd6=deal.price_usd6)
+    sale = best_bargain(sales, deal.account, units=deal.units, price_usd6=deal.average_usd6)
     if sale is None:
         return []
     text = (
         f"You can buy {share_count(sale.units)} of a loan’s collateral at {price(sale.price_usd6)}"
-        f" each, instead of {price(deal.price_usd6)}. See the cluster’s market page, or run"
+        f" each, instead of {price(deal.average_usd6)}. See the cluster’s market page, or run"
         f" `{sale.command(deal.units)}`."
     )
     return [grave_risk(text, heading="Cheaper shares are for sale", cluster_id=deal.cluster_id)]
