@@ -45,6 +45,9 @@ from rackstream.types import DAY_HOURS, Address, ClusterId, Epoch
 
 READINGS_KEPT: Final = 200
 
+_MAX_AGE_BLOCKS: Final = 16
+"""How far a cached reading may lag. It is read further, and nodes soon forget a block's state."""
+
 _ANCHOR_HOURS: Final = 48
 """The report before a period anchors the check for omitted ones. It is usually this recent."""
 
@@ -108,9 +111,9 @@ class _Parties:
 
 
 class PayerReader:
-    """Reads the payments that clusters have received. It caches them for `max_age_seconds`, or
-    until the cluster has a new final hour. With `finds_payers`, it also identifies who paid for
-    inference, which costs more node requests."""
+    """Reads the payments that clusters have received. It caches them for `max_age_seconds`, a
+    few blocks, or until the cluster has a new final hour, whichever ends first. With
+    `finds_payers`, it also identifies who paid for inference, which costs more node requests."""
 
     def __init__(
         self, platform: Platform, max_age_seconds: float = 0, *, finds_payers: bool = True
@@ -127,7 +130,11 @@ class PayerReader:
         known = reading.known(cluster_id)
         state = known, (await reading.cluster(known)).reports.meters.epoch
         now = time.monotonic()
-        self._recent = {key: kept for key, kept in self._recent.items() if kept[0] > now}
+        self._recent = {
+            key: (expires_at, kept)
+            for key, (expires_at, kept) in self._recent.items()
+            if now < expires_at and reading.block.number - kept.block.number <= _MAX_AGE_BLOCKS
+        }
         _, recent = self._recent.setdefault(state, (now + self._max_age_seconds, reading))
         return await self._read(recent, known)
 

@@ -271,6 +271,21 @@ def test_notices__node_is_slow_with_events__say_that_uptime_is_not_checked(recor
     assert [notice.id for notice in record.read(read)] == ["1-not-checked-uptime"]
 
 
+@pytest.mark.parametrize(("blocks", "is_reused"), [(1, True), (17, False)])
+def test_payers__read_again_at_once__reuse_only_a_recent_block(record, blocks, is_reused):
+    """A node soon forgets a block's state, however little time has passed."""
+
+    async def read_twice(platform):
+        reader = PayerReader(platform, max_age_seconds=600)
+        first = await reader.read(await newest_block(platform), 1)
+        chain.mine(blocks)
+        return first, await reader.read(await newest_block(platform), 1)
+
+    first, second = record.read(read_twice)
+
+    assert (second.reading.block == first.reading.block) is is_reused
+
+
 def _offer_loan(terminal, recorded_scenario, lender):
     recorded_scenario.give_usd(lender, 1_000 * USD)
     line = "share-loan offer 1 --dollars 1000 --limit 20 --rate-bps 900 --notice-days 7"
@@ -290,6 +305,7 @@ def test_notices__all_shares_are_collateral__tell_of_a_vote(
     found = notices(other_holder)
     assert found.keys() == {"delegation", "vote"}
     assert "repay" in found["delegation"]["text"]
+    assert found["delegation"]["command"].startswith("rackstream share-loan view 1")
 
 
 def _offer_to_buy(terminal, recorded_scenario, buyer):
