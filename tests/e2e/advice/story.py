@@ -53,19 +53,19 @@ class Story:
 
     def send(self, line, account=None):
         """Run a command that succeeds. Returns all that it says, on one line."""
-        result = self._run(line, account, "--yes")
-        assert result.exit_code == 0, _said(result)
-        return _said(result)
+        result = self.run(line, account, "--yes")
+        assert result.exit_code == 0, said_by(result)
+        return said_by(result)
 
     def output(self, line, account=None):
         """Run a command that succeeds. Returns its standard output."""
-        result = self._run(line, account, "--yes")
-        assert result.exit_code == 0, _said(result)
+        result = self.run(line, account, "--yes")
+        assert result.exit_code == 0, said_by(result)
         return result.stdout
 
     def review(self, line, account):
         """Return what an order shows, or why it is refused. Nothing is sent."""
-        return _said(self._run(line, account, "--dry-run"))
+        return said_by(self.run(line, account, "--dry-run"))
 
     def kinds(self, account):
         """The kinds of the account's notices at the last stage."""
@@ -113,7 +113,7 @@ class Story:
                     faults.append(f"{label}: a false alarm: {notice.text}")
                 if deadline and deadline <= self.now:
                     faults.append(f"{label}: its deadline has passed")
-                if "--dry-run" in _options(notice.command):
+                if is_order(notice.command):
                     orders[notice.command, account] = label
                     if deadline:
                         by_deadline[deadline][notice.command, account] = f"{label}, at its deadline"
@@ -131,16 +131,17 @@ class Story:
     def _refusals(self, orders):
         """An order also fails if it does nothing, or starts a vote that ends too late."""
         for (line, account), label in orders.items():
-            result = self._run(line, account, "--dry-run", "--json")
+            result = self.run(line, account, "--dry-run", "--json")
             is_accepted = result.exit_code == 0 and json.loads(result.stdout).get("steps")
-            if not is_accepted or "comes too late" in _said(result):
-                yield f"{label}: `{line}`: {_said(result)[-400:]}"
+            if not is_accepted or "comes too late" in said_by(result):
+                yield f"{label}: `{line}`: {said_by(result)[-400:]}"
 
     def _filled(self, line):
         values = {"DATE": self.date(days_ahead=90), "DOCUMENT": "note", "SUCCESSOR": SUCCESSOR}
         return [values.get(word, word) for word in _words(line)]
 
-    def _run(self, line, account, *flags):
+    def run(self, line, account, *flags):
+        """Run a command, with those of the flags that it has."""
         options = _options(line)
         words = [*self._filled(line), *(flag for flag in flags if flag in options)]
         if account and "--account" in options:
@@ -163,5 +164,10 @@ def _options(line):
     return {name for option in command.params for name in option.opts}
 
 
-def _said(result):
+def is_order(line):
+    """Whether a command sends or signs something."""
+    return "--dry-run" in _options(line)
+
+
+def said_by(result):
     return " ".join((result.stderr + result.stdout).split())

@@ -1,0 +1,365 @@
+"""The things that can happen in a story. Each act draws its details from its turn's dice, and from
+what the readers show. To add one, write a function and give it a weight."""
+
+import random
+import re
+from typing import NamedTuple
+
+from tests.stories.cash import invested_transfers, transfers
+from tests.stories.findings import DUST, USD
+from tests.stories.story import DIRECT, INVESTORS, OFFERED, PLANNED
+
+PLEDGE_TAKER = "TEST::14"
+_BUSINESS = [
+    *[{"rent": 2.5}] * 3,
+    {"rent": 9},
+    {"rent": 0.9},
+    {"revenue": 0},
+    {"uptime": 0, "rent": 2},
+    None,
+    None,
+]
+"""How the clusters do while days pass. None: nobody reports."""
+
+
+class Turn(NamedTuple):
+    dice: random.Random
+    cluster: int
+    actor: str
+
+
+def _draw_holder(story, dice, cluster, *, besides=None):
+    """Draw an investor with shares, and a number of them that is often all."""
+    share = story.contract("ClusterShare", cluster).functions
+    held = {name: share.balanceOf(story.address(name)).call() for name in INVESTORS}
+    name = dice.choice([name for name in held if held[name] and name != besides] or ["ann"])
+    part = dice.choice([1, 1, 0.5, 0.1, dice.random()])
+    return name, int(held[name] * part) / USD
+
+
+def _draw_counterparty(story, turn):
+    return _draw_holder(story, turn.dice, turn.cluster, besides=turn.actor)
+
+
+def pass_days(story, turn):
+    business = turn.dice.choice(_BUSINESS)
+    if business and (running := story.running_clusters()):
+        story.shortcut("simulate", running, turn.dice.choice([1, 2, 4, 11, 31]), **business)
+    else:
+        story.shortcut("advance", days=turn.dice.choice([11, 31, 64]))
+    if story.command("issuer", f"offering allot {PLANNED}"):
+        story.command("issuer", f"offering pay-supplier {PLANNED}")
+
+
+def trade(story, turn):
+    dice, cluster, buyer = turn
+    seller, shares = _draw_counterparty(story, turn)
+    price = dice.choice([35, 80, 99.99, 100, 140])
+    maker, taker = dice.sample([(seller, "sell"), (buyer, "buy")], 2)
+    story.order(*maker, cluster, shares, price=price, hours=dice.choice([24, 720]), again=True)
+    if dice.random() < 0.8:
+        story.order(*taker, cluster, round(shares * dice.choice([1, 1, 0.3]), 6), again=True)
+
+
+def cancel_offer(story, turn):
+    if offers := story.platform.balance(story.address(turn.actor)).offers:
+        story.order(turn.actor, "cancel", offers[0].offer_id)
+
+
+def give_shares(story, turn):
+    giver, shares = _draw_counterparty(story, turn)
+    story.order(giver, "transfer", turn.cluster, story.accounts[turn.actor], shares, again=True)
+
+
+def give_loan(story, turn):
+    """A lender passes on its part of a cluster's loan. No verb does that."""
+    token_abi = story.contract("Stablecoin").abi
+    for loan in story.platform.loans(OFFERED):
+        vault = story.platform.web3.eth.contract(loan.loan, abi=token_abi).functions
+        for name in INVESTORS:
+            lender = story.address(name)
+            if name != turn.actor and (held := vault.balanceOf(lender).call()):
+                thirds = turn.dice.choice([1, 3])
+                story.findings.log.append(
+                    f"{name}: gives {thirds}/3 of {loan.name} to {turn.actor}"
+                )
+                transfer = vault.transfer(story.address(turn.actor), held * thirds // 3)
+                transfer.transact({"from": lender})
+                return
+
+
+def subscribe(story, turn):
+    if turn.dice.random() < 0.8:
+        story.order(turn.actor, "subscribe", PLANNED, turn.dice.choice([10, 60, 150]), again=True)
+    else:
+        story.order(turn.actor, "unsubscribe", PLANNED)
+
+
+def borrow(story, turn):
+    dice, cluster, lender = turn
+    borrower, shares = _draw_counterparty(story, turn)
+    limit = dice.choice([10, 40, 90])
+    dollars = max(int(shares * limit), 1)
+    terms = f"--dollars {2 * dollars} --limit {limit} --rate-bps {dice.choice([0, 1200])}"
+    story.command(lender, f"share-loan offer {cluster} {terms} --notice-days 7 --hours 720 --again")
+    story.command("issuer", f"share-loan admit {cluster} --borrower {story.accounts[borrower]}")
+    offers = story.platform.share_loans(cluster).offers
+    if own := [offer for offer in offers if offer.maker == story.address(lender)]:
+        story.order(borrower, "borrow", own[-1].offer_id, dollars, again=True)
+
+
+def change_share_loan(story, turn):
+    """One of the things that can happen to an open loan against shares."""
+    dice = turn.dice
+    name_of = {story.address(name): name for name in INVESTORS}
+    loans = [
+        loan
+        for cluster in (OFFERED, DIRECT)
+        for loan in story.platform.share_loans(cluster).share_loans
+        if loan.holder in name_of and loan.lender in name_of
+    ]
+    if not loans:
+        borrow(story, turn)
+        return
+    loan = dice.choice(loans)
+    borrower = name_of[loan.holder]
+    lender = name_of[loan.lender]
+    named = f"{loan.cluster_id} --borrower {loan.borrower}"
+    third = loan.debt_usd6 // 3 // USD + 1
+    match dice.choice(["repay", "repay", "collect", "call", "sell", "sell", "forgive", "assign"]):
+        case "repay":
+            story.order(borrower, "repay", loan.cluster_id, dice.choice([None, third]), again=True)
+        case "sell":
+            price = dice.choice([30, 120])
+            shares = loan.collateral_units // dice.choice([1, 3]) / USD
+            story.command(borrower, f"share-loan set-price {loan.cluster_id} --price {price}")
+            story.command(turn.actor, f"share-loan buy {named} --shares {shares:f} --again")
+        case "forgive":
+            amount = dice.choice(["", f"--dollars {third}"])
+            story.command(lender, f"share-loan forgive {named} {amount}")
+        case "assign":
+            story.command(lender, f"share-loan assign {named} --to {story.accounts[turn.actor]}")
+        case verb:
+            story.command(lender, f"share-loan {verb} {named}")
+
+
+def claim(story, turn):
+    name = turn.actor
+    check_equal = story.findings.check_equal
+    cash_before = transfers(story, name).total()
+    before = story.platform.portfolio(story.address(name))
+    if story.order(name, "claim"):
+        after = story.platform.portfolio(story.address(name))
+        gains = (held.total.current_gain_usd6 or 0 for held in (after, before))
+        check_equal("a claim changes no gain", *gains, name, slack=USD)
+    paid = transfers(story, name).total() - cash_before
+    check_equal("a claim pays what is claimable", paid, before.claimable_usd6, name, slack=USD)
+
+
+def rent(story, turn):
+    story.order("issuer", "offer_gpus", turn.cluster, 1, 240, 2.2, again=True)
+    if offers := story.platform.leases().offers:
+        hours = turn.dice.choice([5, 100])
+        story.order(turn.actor, "rent", offers[-1].offer_id, 1, hours, again=True)
+
+
+def pay_revenue(story, turn):
+    dice, cluster, customer = turn
+    if dice.random() < 0.6:
+        story.order(customer, "prepay", cluster, 3_000, days=dice.choice([10, 365]), again=True)
+    else:
+        dollars = dice.choice([200, 9_000])
+        story.order("issuer", "pay", cluster, dollars, one_off=dice.random() < 0.5)
+
+
+def do_chores(story, turn):
+    """Do a part of what a keeper and the officers would."""
+    dice, cluster, _ = turn
+    chores = [
+        f"income {verb} {cluster}" for verb in ("distribute", "withdraw-costs", "pay-holders")
+    ]
+    for line in dice.sample([*chores, f"loan claim {OFFERED}"], 2):
+        story.command("issuer", line)
+    story.command("issuer", f"auction close {OFFERED}")
+    if dice.random() < 0.3:
+        draw = f"--dollars 20 --payee TEST::18 --reference r{len(story.findings.log)}"
+        officer = "trustee" if cluster == OFFERED else "issuer"
+        story.command(officer, f"cluster draw-reserve {cluster} {draw}")
+
+
+def change_cluster_loan(story, turn):
+    """Cure, bid for, enforce, repay or refinance the offered cluster's loans."""
+    dice, _, actor = turn
+    auction = story.findings.attempt("auction", story.platform.auction, OFFERED)
+    if auction and auction.running and dice.random() < 0.3:
+        story.order(actor, "cure", OFFERED, pay_rest=True)
+    elif auction and auction.running:
+        dollars = auction.running.min_bid_usd6 // USD + dice.choice([1, 40_000, 90_000])
+        story.order(actor, "bid", OFFERED, dollars, again=True)
+    elif dice.random() < 0.5:
+        story.shortcut("advance", days=62)
+        for name in INVESTORS:
+            _follow_notices(story, name, about="enforce")
+    elif dice.random() < 0.5:
+        story.command(actor, f"loan repay {OFFERED} --amount {dice.choice([500, 20_000, 70_000])}")
+    else:
+        _refinance(story, actor)
+
+
+def _refinance(story, lender):
+    terms = "--rate-bps 800 --periods 36 --lend-until DATE --beyond-income"
+    if not story.command("issuer", f"loan refinance {OFFERED} {terms}"):
+        return
+    # The request, the wait for the vote, the vote, and its execution.
+    for days in (1, 4, 7, 1):
+        for name in reversed(story.accounts):
+            _follow_notices(story, name, about="consent|vote")
+        story.shortcut("simulate", story.running_clusters(), days, rent=2.5)
+    story.order(lender, "lend", OFFERED, total=70_000, loan=2)
+
+
+def propose(story, turn):
+    holder, _ = _draw_holder(story, turn.dice, OFFERED)
+    change = turn.dice.choice([{"operator": "TEST::17"}, {"related_party": "TEST::16"}])
+    story.order(holder, "delegate", OFFERED)
+    story.order(holder, "propose", OFFERED, **change)
+
+
+def follow_advice(story, turn):
+    _follow_notices(story, turn.actor)
+
+
+def _follow_notices(story, name, about=""):
+    """Send the advised orders whose command matches `about`. Vote for each proposal."""
+    for notice in story.platform.notices(story.address(name)):
+        if not re.search(about, notice.command):
+            continue
+        if notice.kind == "vote":
+            proposals = story.send(notice.command, story.accounts[name])
+            if vote := re.search(r"vote cast \d+ 0x\w+", proposals):
+                story.command(name, f"{vote[0]} for")
+        else:
+            story.command(name, notice.command)
+
+
+def lose_key(story, turn):
+    """The actor is recovered in both live clusters, and goes on with a new wallet."""
+    name = turn.actor
+    lost = story.address(name)
+    new = f"TEST::{int(INVESTORS[name].removeprefix('TEST::')) + 5}"
+    holders = [row for cluster in (OFFERED, DIRECT) for row in story.platform.holders(cluster)]
+    investor = next((row.investor_id for row in holders if row.owner == lost), None)
+    if story.lost_wallets[name] or investor is None:
+        return
+    admission = f"--wallet {new} --investor-id {investor} --country 528 --class professional"
+    if not story.command("issuer", f"investor admit {admission}"):
+        return
+    story.change_wallet(name, new)
+    story.platform.fund(new, 900_000)
+    orders = {}
+    for cluster in (OFFERED, DIRECT):
+        story.command(
+            "agent", f"share freeze create {cluster} --wallet {lost} --whole --reference lost"
+        )
+        orders[cluster] = _make_legal_order(
+            story, f"recover {cluster} --lost {lost} --replacement {new}"
+        )
+    story.shortcut("advance", days=15)
+    for cluster, order in orders.items():
+        if order:
+            story.command(name, f"legal-order execute {order}")
+        lifting = f"share freeze lift {cluster} --wallet {new}"
+        if not story.command("agent", lifting):
+            story.command("trustee", lifting)
+
+
+def restrict_shares(story, turn):
+    """Pledge shares, assign their income, freeze them, or take them away by legal order."""
+    dice, cluster, actor = turn
+    owner, shares = _draw_counterparty(story, turn)
+    quantity = f"--shares {shares:f}"
+    wallet = story.accounts[owner]
+    kind = dice.choice(["pledge", "assign", "freeze", "seize"])
+    if kind in ("pledge", "assign"):
+        terms = f"--taker {PLEDGE_TAKER} --until {story.date(days_ahead=dice.choice([5, 400]))}"
+        if kind == "assign":
+            terms += f" --assign {shares:f} --payee {story.accounts[actor]}"
+        story.command("issuer", f"pledge allow-taker --taker {PLEDGE_TAKER}")
+        story.command(owner, f"pledge create {cluster} {quantity} {terms} --again")
+        return
+    freeze = f"share freeze create {cluster} --wallet {wallet} {quantity} --reference case"
+    if not story.command("agent", freeze) or kind == "freeze":
+        return
+    seizure = f"transfer {cluster} --owner {wallet} --to {story.accounts[actor]} {quantity}"
+    if order := _make_legal_order(story, seizure):
+        story.command("trustee", f"share freeze confirm {cluster} --wallet {wallet}")
+        story.shortcut("advance", days=31)
+        story.command(actor, f"legal-order execute {order}")
+
+
+def _make_legal_order(story, line):
+    """Return the number of the confirmed order, or None if it is refused."""
+    if not story.command("agent", f"legal-order {line} --reference case"):
+        return None
+    done = story.findings.done
+    number = done["legal-order recover"] + done["legal-order transfer"]
+    story.command("trustee", f"legal-order confirm {number}")
+    return number
+
+
+def sell_cluster(story, turn):
+    """A low price can be refused. The higher one repays all loans."""
+    cluster = turn.cluster
+    for dollars in (turn.dice.choice([30_000, 70_000, 150_000]), 150_000):
+        if cluster in story.running_clusters():
+            # The direct cluster has a quarter of the GPUs.
+            story.shortcut("sell_cluster", cluster, dollars if cluster == OFFERED else dollars // 4)
+
+
+def wind_up(story, turn):
+    """Sell everything, and pay everybody. Then nothing has a value, and each gain is cash."""
+    for cluster in (OFFERED, DIRECT):
+        sell_cluster(story, turn._replace(cluster=cluster))
+    story.shortcut("advance", days=130)
+    for name in INVESTORS:
+        claim(story, turn._replace(actor=name))
+    if not story.running_clusters():
+        for name in INVESTORS:
+            _check_the_end(story, name)
+
+
+def _check_the_end(story, name):
+    findings = story.findings
+    held = story.platform.portfolio(story.address(name))
+    total = held.total
+    findings.check_equal("the end: nothing has a value", total.current_value_usd6, 0, name, DUST)
+    can_be_taken = any(offer.covered_usd6 for offer in held.open_offers)
+    findings.check(not can_be_taken, "the end: no offer can be taken", name)
+    # A gain leaves out what came or went without a price, and its note says so.
+    notes = " ".join(note for row in held.positions for note in row.notes)
+    if not re.search("[Tt]ransfer|unknown|assigned", notes):
+        gain = sum(row.current_gain_usd6 or 0 for row in story.positions(name))
+        cash = invested_transfers(story, name).total()
+        findings.check_equal("the end: gain is cash", gain, cash, name, DUST)
+
+
+WEIGHTS = {
+    pass_days: 5,
+    trade: 5,
+    cancel_offer: 1,
+    give_shares: 3,
+    give_loan: 1,
+    subscribe: 2,
+    borrow: 3,
+    change_share_loan: 6,
+    claim: 3,
+    rent: 1,
+    pay_revenue: 2,
+    do_chores: 2,
+    change_cluster_loan: 3,
+    propose: 1,
+    follow_advice: 3,
+    lose_key: 1,
+    restrict_shares: 2,
+    sell_cluster: 0.5,
+}
