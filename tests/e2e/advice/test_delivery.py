@@ -143,15 +143,21 @@ def test_advice__partial_delivery__names_the_late_batch_and_the_loss(story):
     assert "registers 5 more GPUs" in story.follow(SUPPLIER, "acceptance-due")
     assert "7 of 12 GPUs run" in story.send("cluster outlook 1")
 
+    platform.simulate(1, days=7, rent=2.6)
     with platform.branch():
+        platform.advance(hours=3)
+        story.stage("the last day to register the second batch")
+        assert story.notice(TRUSTEE, "gpus-due").deadline < story.now + DAY
         assert "too late" not in register_gpus(story, 12)
-        platform.simulate(1, days=8, rent=2.6)
-        story.stage("a punctual second batch has joined")
+        platform.simulate(1, days=7, rent=2.6)
+        platform.advance(hours=3)
+        story.stage("the second batch has joined")
+        assert story.notice(SUPPLIER, "acceptance-due").deadline < story.now + DAY
         story.follow(SUPPLIER, "acceptance-due")
-        platform.simulate(1, days=8, rent=2.6)
+        platform.simulate(1, days=7, rent=2.6)
         assert "$87,500.00 paid" in story.follow(SUPPLIER, "acceptance-due")
 
-    platform.simulate(1, days=9, rent=2.6)
+    platform.simulate(1, days=2, rent=2.6)
     with platform.branch():
         assert "That is too late" in register_gpus(story, 12)
     story.stage("the second batch is late")
