@@ -17,7 +17,7 @@ from rackstream.features.clusters.reader.figures import (
     stream_rates,
 )
 from rackstream.features.income.reader import claimable, grown, total
-from rackstream.kit.web.filters import moment, price, rates
+from rackstream.kit.web.filters import moment, price, rates, rough_figures, rough_price
 from rackstream.types import Address
 
 NOW = 1_800_000_000
@@ -117,6 +117,17 @@ def test_income_split__without_loans__has_no_lenders():
 
 def test_price__millionths_of_a_dollar__has_cents_or_more_decimals():
     assert [price(usd6) for usd6 in (92_900, 250_000, 12_000_000)] == ["$0.0929", "$0.25", "$12.00"]
+
+
+def test_rough_price__any_size__has_cents_or_four_decimals_and_is_never_zero():
+    prices = [rough_price(usd6) for usd6 in (56_623_104, 92_949, 32)]
+    assert prices == ["$56.62", "$0.0929", "$0.000032"]
+
+
+def test_rough_figures__a_notice__rounds_prices_and_shares_but_not_commands():
+    command = "`rackstream trade sell 1 --shares 2.123456 --price 56.623104`"
+    text = f"1,229.233558 shares at $1,056.626104, or 2.123456 shares for $7.50: {command}"
+    assert rough_figures(text) == f"1,229 shares at $1,056.63, or 2.12 shares for $7.50: {command}"
 
 
 def test_moment__future_time__says_tomorrow_or_the_date():
