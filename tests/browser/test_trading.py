@@ -8,10 +8,11 @@ import pytest
 from ape import chain
 from playwright.async_api import expect
 
-from tests.browser.conftest import Market, follow, keep_picture
+from tests.browser.conftest import PHONE, Market, connect, follow, keep_picture
 from tests.browser.test_pages import LOOKS, check_looks, faults
 from tests.support.contracts.scenario import SHARE, USD, current_epoch
 from tests.support.features.marketplace import Marketplace
+from tests.support.website.browser_wallet import REJECTED
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
@@ -101,6 +102,46 @@ async def test_post__far_below_the_bid__is_signed_only_after_the_warning_is_ackn
     await page.get_by_label("I accept").check()
     await page.click(".review .button")
     await expect(page.locator("#sell .note")).to_contain_text("is posted")
+
+
+async def test_change_price__taken_meanwhile_and_declined__can_be_finished_with_the_rest(
+    open_page, marketplace, wallet
+):
+    """The holder offers 400 shares to a friend, who takes 150 while the review is open."""
+    friend = marketplace.newcomer
+    _, offer = marketplace.post(marketplace.holder, taker=friend.address, min_shares=100 * SHARE)
+    marketplace.approve_all(friend)
+    page = await open_page("/cluster/1/market", viewport=PHONE, reviews=True)
+    await connect(page, wallet, marketplace.holder)
+
+    async def sign(words: str) -> None:
+        await expect(page.locator(".review")).to_contain_text(words)
+        await page.get_by_label("I accept").check()
+        await page.click(".review .button")
+
+    await follow(page.get_by_role("link", name="Change the price"))
+    await page.get_by_label("New price").fill("31")
+    await page.click("#change .button")
+    await expect(page.locator(".review")).to_contain_text("400 shares at $31.00")
+    marketplace.market.take(offer, 150 * SHARE, sender=friend)
+    await sign("Cancel your offer to sell at $30.40")
+
+    # The page asks again. The holder agrees, but declines in the wallet.
+    await expect(page.locator(".review")).to_contain_text("Somebody has taken 150 shares")
+    await keep_picture(page, "price-taken")
+    wallet.errors["eth_sendTransaction"] = REJECTED
+    await sign("250 shares at $31.00")
+    await expect(page.locator("#change h2")).to_have_text("Post your offer again")
+    await expect(page.locator("#change-status")).to_contain_text("You declined the next step")
+    await expect(page.locator("#own li")).to_have_count(0)
+    await keep_picture(page, "price-declined")
+
+    wallet.errors.clear()
+    await page.click("#change .button")
+    await sign(friend.address)
+    await expect(page.locator("#own h2")).to_have_text(["Your offer: sell 250 at $31.00"])
+    await expect(page.locator("#book")).to_contain_text("only for")
+    await keep_picture(page, "price-changed")
 
 
 async def test_buy__reloaded_while_the_wallet_sends__shows_that_trade(

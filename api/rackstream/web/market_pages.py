@@ -19,8 +19,9 @@ from rackstream.features.offerings.reader.offerings import OfferingCache
 from rackstream.features.share_loans.reader.cache import ShareLoanCache
 from rackstream.features.trades.book_value import read_book_value
 from rackstream.features.trades.order_book import OrderBook
-from rackstream.features.trades.plans.planner import DEFAULT_HOURS, MAX_HOURS
-from rackstream.features.trades.reader import TradeCache
+from rackstream.features.trades.plans.planner import DEFAULT_HOURS, MAX_HOURS, is_far
+from rackstream.features.trades.plans.repricing import repriceable
+from rackstream.features.trades.reader import Quotes, TradeCache
 from rackstream.kit.web.routes import FIRST_ROWS, ROWS, Routes
 from rackstream.kit.web.site import Site, parse_id, since_block, site_of, visitor_of
 from rackstream.types import ClusterId
@@ -83,7 +84,7 @@ async def _borrowing(site: Site, reading: BlockReader, after: int) -> list[Clust
 @routes.page("/cluster/{cluster_id}/market")
 async def get_cluster_market(request: Request, cluster_id: str, offer: str = "") -> Response:
     """Show a cluster's order book and trades, the visitor's offers, and a ticket with `offer`
-    chosen."""
+    chosen. If that offer is the visitor's own, the ticket changes its price."""
     visitor = visitor_of(request)
     shows_all = "all" in request.query_params
     site = site_of(request)
@@ -97,6 +98,9 @@ async def get_cluster_market(request: Request, cluster_id: str, offer: str = "")
     )
     offering = card.offering.reading if card.offering else None
     whole = OrderBook.of(offers, collateral)
+    quotes = card.priced.quotes
+    is_party = visitor and any(row.concerns(visitor) for row in whole.rows)
+    own_quotes = await trades.quotes(reading.block, number, visitor) if is_party else quotes
     latest = await trades.trades(reading.block, number, TRADES)
     shown_trades = latest if shows_all else latest[:FIRST_ROWS]
     return site.page(
@@ -106,6 +110,8 @@ async def get_cluster_market(request: Request, cluster_id: str, offer: str = "")
         priced=card.priced,
         visitor=visitor,
         chosen=next((posted for posted in offers if posted.id.hex() == offer), None),
+        repriced=repriceable(await trades.book(reading.block), offer, visitor, reading.block.time),
+        prices_now=_prices_now(own_quotes, quotes),
         notices=card.notices,
         protections=card.protections,
         outlook=card.outlook,
@@ -123,6 +129,21 @@ async def get_cluster_market(request: Request, cluster_id: str, offer: str = "")
         default_hours=DEFAULT_HOURS,
         max_hours=MAX_HOURS,
     )
+
+
+def _prices_now(own: Quotes, market: Quotes) -> dict[str, int | None]:
+    """Return the visitor's price for each side on which it can trade at once. The price is None if
+    too little is on offer to set one. Nobody can take their own offer."""
+    prices = {}
+    for side, best, own_usd6, market_usd6 in (
+        ("buy", own.ask, own.ask_usd6, market.ask_usd6),
+        ("sell", own.bid, own.bid_usd6, market.bid_usd6),
+    ):
+        if best is None:
+            continue
+        if not (market_usd6 and is_far(best.terms.price_usd6, market_usd6, buys=side == "buy")):
+            prices[side] = own_usd6
+    return prices
 
 
 @routes.page("/portfolio/{address}/market")

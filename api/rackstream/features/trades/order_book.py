@@ -67,6 +67,16 @@ class OrderBook:
     def rows(self) -> list[BookRow]:
         return [*self.asks, *self.bids]
 
+    def units_at(self, price_usd6: int, *, buys: bool) -> int:
+        """Count the shares that anybody can buy, or sell, at this price or a better one."""
+        if buys:
+            rows = [row for row in self.asks if row.price_usd6 <= price_usd6]
+        else:
+            rows = [row for row in self.bids if row.price_usd6 >= price_usd6]
+        return sum(
+            row.offer.covered if row.offer else row.units for row in rows if row.is_open_to_all
+        )
+
     def collateral_below(self, ask_usd6: int | None) -> BookRow | None:
         """Return the cheapest collateral that undercuts the ask, and is enough to set a price."""
         large = (row for row in self.asks if row.collateral and row.total_usd6 >= REAL_USD6)

@@ -231,13 +231,16 @@ class ShareOfferReader:
                 funds[terms.maker] -= found.covered_funds
                 yield found
 
-    async def quotes(self, book: TradeBook, cluster_id: int, now: int, block: At) -> Quotes:
+    async def quotes(
+        self, book: TradeBook, cluster_id: int, now: int, block: At, taker: Address | None = None
+    ) -> Quotes:
+        """Read the prices of the offers that `taker` (default: anyone) can take."""
         offers = book.open_offers(now, cluster_id)
 
         async def quote(is_sale: bool) -> tuple[CoveredOffer | None, int | None]:
             best = None
             depth = 0
-            async for offer in self.best_offers(offers, block, is_sale=is_sale):
+            async for offer in self.best_offers(offers, block, is_sale=is_sale, taker=taker):
                 best = best or offer
                 if await self._sets_prices(offer, block):
                     depth += offer.terms.quote_usd6(offer.covered)
@@ -416,9 +419,9 @@ class TradeCache:
         return await self.reader.collateral.for_sale(block, cluster_id)
 
     @cached()
-    async def quotes(self, block: Block, cluster_id: int) -> Quotes:
+    async def quotes(self, block: Block, cluster_id: int, taker: Address | None = None) -> Quotes:
         return await self.reader.quotes(
-            await self.book(block), cluster_id, block.time, block.number
+            await self.book(block), cluster_id, block.time, block.number, taker
         )
 
     async def best_offers(

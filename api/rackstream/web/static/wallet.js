@@ -346,7 +346,7 @@ const wallet = (() => {
       `form` is where the fields came from. `resumed` is the step that was under way before a reload. */
   const start = async (place, job) => {
     const attempt = {};
-    let owner = pageOwner, { earlier } = job, provider, isTestAccount;
+    let owner = pageOwner, { earlier } = job, provider, isTestAccount, minedIn;
     attempts.set(place, attempt);
     const isShown = () => attempts.get(place) === attempt;
     const again = (changes) => () => start(place, { ...job, ...changes });
@@ -356,7 +356,10 @@ const wallet = (() => {
     const say = (state, text, more = []) => {
       if (isShown()) show(place, state, joined(earlier, text), [...more, ...(job.links ?? []).map(buttonOf)]);
     };
-    const end = (error) => say(stateOf(error), wordsOf(error), (error?.choices ?? []).map(buttonOf));
+    const end = (error) => {
+      const text = earlier && codeOf(error) === DECLINED ? 'You declined the next step in your wallet, so it was not sent.' : wordsOf(error);
+      say(stateOf(error), text, (error?.choices ?? []).map(buttonOf));
+    };
 
     /** A request to the wallet, which may take as long as the visitor needs. */
     const request = async (method, params) => {
@@ -430,7 +433,7 @@ const wallet = (() => {
     /** A wallet shows only a call's data, so the page shows the terms and asks. Risks must be accepted. */
     const review = async (step) => {
       say('confirming', '');
-      if (!await isAgreed(step.review)) throw new Halt('Nothing was sent.');
+      if (!await isAgreed(step.review)) throw new Halt(earlier ? 'Nothing more was sent.' : 'Nothing was sent.');
       say('asking', 'One moment.');
     };
 
@@ -565,10 +568,18 @@ const wallet = (() => {
         outcome = await follow(step, hash, watch);
         for (const [name, value] of Object.entries(step.fields)) query.set(name, value);
         if (!step.hasMore || !outcome.hasSucceeded) return outcome;
-        if (!step.isApproval) earlier = joined(earlier, outcome.text);
+        if (!step.isApproval) {
+          earlier = joined(earlier, outcome.text);
+          minedIn = outcome.block;
+        }
         if (!isTestAccount) await catchUp(outcome.block);
         last = step;
       }
+    };
+
+    /** A renewal can remove the place, also before the outcome is known. */
+    const keepOutcome = () => {
+      if (!place.isConnected) document.querySelector('.last-outcome').textContent = place.querySelector('[role="status"]').textContent;
     };
 
     const finish = async (outcome, text, links) => {
@@ -577,8 +588,7 @@ const wallet = (() => {
       if (outcome.hasSucceeded) job.form?.dispatchEvent(new Event('ordered', { bubbles: true }));
       showAccount();
       await Promise.all([outcome.hasSucceeded && job.onDone?.(owner), renewFigures(outcome.block)]);
-      // A renewal may have removed the place before the outcome was known.
-      if (!place.isConnected) document.querySelector('.last-outcome').textContent = place.querySelector('[role="status"]').textContent;
+      keepOutcome();
     };
 
     /** The links to show after an investment. Shares have no vote until they are delegated. */
@@ -641,6 +651,8 @@ const wallet = (() => {
       // Leaving the page also ends its requests without an answer.
       if (!error?.isUnanswered) underWay(null);
       end(error);
+      // The order has stopped halfway. The page must show what its earlier steps did.
+      if (minedIn) await renewFigures(minedIn).then(keepOutcome);
     }
   };
 
