@@ -1,0 +1,56 @@
+"""Sums up the collateral that others have bought, for the borrower's notice and the loan's page."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+from rackstream.features.share_loans.reader.book import LoanEntry
+from rackstream.features.share_loans.reader.positions import LoanPosition
+from rackstream.features.trades.messages import estimate
+from rackstream.features.trades.orders import average_of
+from rackstream.formatting import cents, share_count
+
+
+class SoldCollateral(NamedTuple):
+    """The sales during one of a borrower's loans in a cluster, which are numbered from 1."""
+
+    loan_number: int
+    is_newest: bool
+    last_sale_at: int
+    text: str
+
+
+def sold_collateral(loan: LoanPosition, *, for_borrower: bool = True) -> Iterator[SoldCollateral]:
+    """Describe the sales of each earlier loan, and then those of this one."""
+    by_loan = defaultdict[int, list[LoanEntry]](list)
+    newest = 0
+    for entry in loan.history.entries:
+        if entry.event.name == "Borrowed":
+            newest += 1
+        elif entry.event.name == "Sold" and entry.event.fields["buyer"] != loan.holder:
+            by_loan[newest].append(entry)
+    for number, sales in by_loan.items():
+        text = _describe_sales(sales, "your" if for_borrower else "the")
+        if number == newest and for_borrower:
+            text += f" {_describe_rest(loan, sales[-1])}"
+        yield SoldCollateral(number, number == newest, sales[-1].time, text)
+
+
+def _describe_sales(sales: Sequence[LoanEntry], whose: str) -> str:
+    units = sum(sale.event.fields["shares"] for sale in sales)
+    usd6 = sum(sale.event.fields["amountUsd6"] for sale in sales)
+    return (
+        f"Buyers took {share_count(units)} of {whose} collateral for {cents(usd6)}, at"
+        f" {estimate(average_of(units, usd6))} per share."
+    )
+
+
+def _describe_rest(loan: LoanPosition, last_sale: LoanEntry) -> str:
+    if loan.debt_usd6:
+        return f"You still owe {cents(loan.debt_usd6)}, against {share_count(loan.shares)}."
+    entries = loan.history.entries
+    later = (entry.event for entry in entries[entries.index(last_sale) :])
+    released = sum(event.fields["shares"] for event in later if event.name == "Released")
+    return f"The loan is repaid, and you keep {share_count(loan.shares + released)}."
