@@ -29,6 +29,7 @@ from rackstream.features.notices.reader import NoticeReader
 from rackstream.features.notices.trouble import Step, Trouble
 from rackstream.features.portfolios.account import AccountReading
 from rackstream.features.portfolios.gain_causes import explain_gain
+from rackstream.features.portfolios.market.bids import open_bids
 from rackstream.features.portfolios.positions import Position, held_units, total_of
 from rackstream.features.portfolios.rates import DailyRates
 from rackstream.features.portfolios.reader import PortfolioReader
@@ -98,9 +99,10 @@ async def get_portfolio(
         rate_problem = error.message
     parts = await _read_parts(site, reading, account, rates)
     positions = parts["positions"]
+    bids = open_bids(account) if account else []
     returns = None
     if account is not None:
-        stakes = borrowed, account.offers, account.leases, account.dues
+        stakes = borrowed, account.offers, bids, account.leases, account.dues
         has_any = any([portfolio.rows, positions != [], *stakes])
         # After a withdrawal, a refreshed page can be empty. That is not an error.
         if not (has_any or parts["notices"] or parts["offices"] != [] or since_block(request)):
@@ -120,6 +122,7 @@ async def get_portfolio(
         portfolio=portfolio,
         ready=total([dues, *(row.ready for row in portfolio.rows)]),
         account=account,
+        bids=bids,
         total=total_of(positions or ()),
         causes=explain_gain(positions or ()),
         annual_return=annual_return,
@@ -227,5 +230,6 @@ async def _names(
 ) -> dict[ClusterId, str]:
     cluster_ids = {*held_units(account), *(entry.cluster_id for entry in account.entries)}
     cluster_ids |= {offer.cluster_id for offer in account.offers}
+    cluster_ids |= {bid.cluster_id for bid in open_bids(account)}
     clusters = await reading.by_id(cluster_ids | {position.cluster_id for position in positions})
     return {row.id: ClusterPage(row, reading.block.time).name for row in clusters.values()}

@@ -12,6 +12,7 @@ from starlette.exceptions import HTTPException
 
 from rackstream.chain.plan import Plan
 from rackstream.chain.platform import Platform
+from rackstream.domain.revenue.debt_service import loan_to_value_up
 from rackstream.domain.signing.codec import parse_address
 from rackstream.errors import TransactionRefused
 from rackstream.features.clusters.reader.blocks import ChainReader
@@ -52,6 +53,7 @@ routes: Final = Routes(
     "offerings",
     {
         "multiple": multiple,
+        "loan_to_value": loan_to_value_up,
         "loan_warnings": loan_warnings,
         "loan_agent": describe_agent,
         "loan_back": back_usd6,

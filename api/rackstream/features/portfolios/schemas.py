@@ -8,9 +8,11 @@ from datetime import date
 from pydantic import Field
 
 from rackstream.chain.views import Block
+from rackstream.features.auctions.reader import Stage
 from rackstream.features.portfolios.account import AccountReading
 from rackstream.features.portfolios.holdings.worth import Basis
 from rackstream.features.portfolios.ledger import EntryKind
+from rackstream.features.portfolios.market.bids import open_bids
 from rackstream.features.portfolios.market.offers import OfferKind
 from rackstream.features.portfolios.plans import Proposal
 from rackstream.features.portfolios.positions import Position, PositionKind, total_of
@@ -168,6 +170,18 @@ class ListedOpenOffer(Row):
     expires_at: UnixTime
 
 
+class ListedOpenBid(Row):
+    """An address's leading bid in the auction of a cluster."""
+
+    cluster_id: int
+    amount_usd6: BigInteger = Field(
+        description="The money that the auction holds, in 10⁻⁶ dollars."
+    )
+    ends_at: int = Field(description="When bidding ends, in Unix seconds.")
+    stage: Stage = Field(description="The auction's stage.")
+    is_below_floor: bool = Field(description="Whether the bid is too low to buy the cluster.")
+
+
 class PositionsAnswer(Model):
     block: AnswerBlock
     claimable_usd6: BigInteger = Field(
@@ -179,6 +193,10 @@ class PositionsAnswer(Model):
     positions: list[ListedPosition]
     open_offers: list[ListedOpenOffer] = Field(
         description="The address's open offers, by cluster. They are no part of `total`."
+    )
+    open_bids: list[ListedOpenBid] = Field(
+        description="The address's leading bids in auctions, by cluster. They are no part of"
+        " `total`. A bid that was outbid is part of `claimableUsd6` instead."
     )
     trades: list[ListedEntry] = Field(
         description="The transactions that changed the address's positions, oldest first."
@@ -279,6 +297,7 @@ def positions_answer(
         annual_return=annual_return,
         positions=positions,
         open_offers=account.offers,
+        open_bids=open_bids(account),
         trades=[
             ListedEntry.from_record(entry, amount_usd6=entry.usd6, transaction=entry.tx_hash)
             for entry in account.entries

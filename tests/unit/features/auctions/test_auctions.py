@@ -73,6 +73,12 @@ def test_auction__lender_is_outbid__the_keeper_sells_and_returns_its_bid(
     assert f"Book value {dollars(book)}" in text_of(page.text)
     assert f"Curing the default costs {dollars(cure)}" in text_of(page.text)
 
+    # The leading bid is listed apart from the buyer's totals. The lender's is money to claim.
+    lenders, buyers = (terminal.json(f"portfolio view {party}") for party in (lender, buyer))
+    assert lenders["openBids"] == []
+    assert [bid["amountUsd6"] for bid in buyers["openBids"]] == [str(250_000 * USD)]
+    assert "$250,000.00" in terminal.ok(f"portfolio view {buyer}").partition("Bids in auctions")[2]
+
     # After 30 days of bidding, the keeper closes the sale and then refunds the lender.
     days_later(30)
     assert run_keeper(AuctionTasks)[0] == ["close-auction"]
@@ -84,6 +90,28 @@ def test_auction__lender_is_outbid__the_keeper_sells_and_returns_its_bid(
     assert int(sold["division"]["lendersUsd6"]) == auctioned_cluster.facility.loan().repaidUsd6
     assert stablecoin.balanceOf(lender) == 50_000 * USD
     assert shape_of(answer) == shape_of(EXAMPLES["/v1/clusters/{id}/auction"])
+
+
+def test_pages__a_stranger_leads_the_auction__list_the_bid_and_use_it_for_the_ltv(
+    terminal, auctioned_cluster, recorded_scenario, get, customer
+):
+    recorded_scenario.give_usd(customer, 250_000 * USD)
+    terminal.ok("auction bid 1 --amount 250000", customer)
+
+    portfolio, positions, page, loans = get(
+        f"/portfolio/{customer}",
+        f"/v1/portfolio/{customer}/positions",
+        "/cluster/1/loans",
+        "/v1/clusters/1/loans",
+    )
+
+    assert "holds nothing" not in portfolio.text
+    assert "portfolio’s value. $250,000.00" in text_of(portfolio.text)
+    assert positions.json()["total"]["currentValueUsd6"] == "0"
+    example = EXAMPLES["/v1/portfolio/{address}/positions"]
+    assert shape_of(positions.json()["openBids"]) == shape_of(example["openBids"])
+    ltv_bps = -(-int(loans.json()["debtUsd6"]) * 10_000 // (250_000 * USD))
+    assert f"(LTV) {ltv_bps / 100:.2f}% of $250,000, the leading bid" in text_of(page.text)
 
 
 def test_auction__no_bid_reaches_the_floor__the_keeper_ends_it_and_the_next_is_lower(

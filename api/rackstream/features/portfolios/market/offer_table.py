@@ -1,9 +1,10 @@
-"""Formats an account's open offers as a table."""
+"""Formats an account's open offers and its bids as tables."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
+from rackstream.features.portfolios.market.bids import OpenBid
 from rackstream.features.portfolios.market.offers import OfferKind, OpenOffer
 from rackstream.features.share_loans.tables import cover_cell
 from rackstream.features.trades.tables import describe_overlap
@@ -30,6 +31,16 @@ def open_offers_table(offers: Sequence[OpenOffer]) -> Table:
         if limits := "; ".join(_limits(offer)):
             remarks.append(f"{offer.short_id}: {limits}.")
     table.caption = "\n".join(remarks)
+    return table
+
+
+def open_bids_table(bids: Sequence[OpenBid]) -> Table:
+    table = table_of("Bids in auctions", "cluster", "state", "bidding ends (UTC)")
+    numbers(table, "bid")
+    for bid in bids:
+        ends = utc(bid.ends_at).removesuffix(" UTC")
+        table.add_row(str(bid.cluster_id), bid.state, ends, cents(bid.amount_usd6))
+    table.caption = "The auction holds this money. It is not part of the totals."
     return table
 
 
