@@ -19,9 +19,9 @@ from rackstream.features.offerings.delivery_risks import margin_warning, refund_
 from rackstream.features.offerings.reader.offerings import OfferingReading, SubscriptionReading
 from rackstream.features.offerings.terms import WITHDRAWAL_NOTICE_SECONDS
 from rackstream.features.shares.contract import HoldingRefusal
-from rackstream.formatting import UNIT, counted, dollars, shares
+from rackstream.formatting import UNIT, counted, dollars, percent, shares
 from rackstream.kit.web import filters
-from rackstream.types import Address, Epoch
+from rackstream.types import BPS, EPOCH_SECONDS, Address, Epoch
 
 STATE_WORDS: Final = {
     OfferingState.NONE: "not offered",
@@ -35,6 +35,20 @@ STATE_WORDS: Final = {
 
 def describe_state(offering: OfferingReading) -> str:
     return "delivered in part" if offering.is_short else STATE_WORDS[offering.state]
+
+
+def describe_test(tested: Mapping[str, Any], required_bps: int) -> str:
+    """Give the result of an acceptance test from its event, with the reason for a failure."""
+    if tested["passed"]:
+        return "passed"
+    contracted = tested["gpus"] * (tested["toEpoch"] - tested["fromEpoch"]) * EPOCH_SECONDS
+    available = tested["availableGpuSeconds"]
+    reason = f"the GPUs were available {percent(available, contracted)} of the time"
+    if available * BPS < contracted * required_bps:
+        reason += f", and {percent(required_bps, BPS)} is required"
+    else:
+        reason += ", which is enough, but it was evaluated too late or GPUs were removed"
+    return f"failed: {reason}. The next test has begun"
 
 
 def describe_ending(offering: OfferingReading) -> str:
