@@ -5,8 +5,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from rackstream.domain.telemetry.epochs import epoch_at
-from rackstream.features.offerings.acceptance import Acceptance
+from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
+from rackstream.features.offerings.acceptance import Acceptance, read_acceptance_now
+from tests.support.contracts.raising import HARD_CAP, offer_shares
+from tests.support.contracts.scenario import current_epoch, default_spec, travel_to_epoch
 
 HOUR = 3_600
 DAY = 24 * HOUR
@@ -57,3 +59,22 @@ def test_evaluate_by__days_are_left__keeps_a_day_for_the_last_evaluation():
     joined = acceptance(now=90 * DAY, ends_at=82 * DAY, running_gpus=10)
 
     assert joined.evaluate_by == DELIVER_BY - 8 * DAY
+
+
+def test_read_acceptance__gpus_joined_after_the_newest_final_hour__are_still_awaited(
+    record, scenario, issuer, newcomer, transfer_agent, holder, trustee
+):
+    """An evaluation now would begin a test without them."""
+    raised = offer_shares(scenario, issuer, newcomer, transfer_agent)
+    scenario.attest(holder)
+    raised.subscribe(holder, HARD_CAP)
+    raised.close()
+    raised.allot([holder])
+    raised.go_live(gpuCount=6)
+    joins_in = current_epoch() + 8 * 24
+    raised.vehicle.scheduleSpec(joins_in, default_spec(gpuCount=8), sender=trustee)
+    travel_to_epoch(joins_in)
+
+    found = record.read(lambda platform: read_acceptance_now(platform, raised.cluster_id))
+
+    assert (found.running_gpus, found.joining) == (6, (8, epoch_start(joins_in)))

@@ -5,10 +5,12 @@ from ape import chain
 
 from rackstream.domain.terms import risks_in
 from rackstream.features.trades.collateral import CollateralSale, best_bargain
+from rackstream.features.trades.messages import TradeRefused
 from rackstream.features.trades.orders import Order
 from rackstream.features.trades.plans.planner import OfferDraft, TradePlanner
 from rackstream.features.trades.reader import ShareOfferReader
 from tests.support.contracts.scenario import SHARE, USD
+from tests.support.features.share_loans import lend_to_holder, loan_command
 
 UNDOES = "Your own offer can undo this trade"
 
@@ -79,6 +81,44 @@ def test_book__two_asks_of_a_holder_of_1000__overlap_only_beyond_that(
 
     assert [offer.is_overlapping for offer in offers] == [is_overlapping] * 2
     assert [offer.covered for offer in offers] == [600 * SHARE, second * SHARE]
+
+
+def _sell_collateral(marketplace, dollars):
+    lend_to_holder(marketplace)
+    marketplace.run(loan_command(marketplace, f"--price {dollars}"), marketplace.holder)
+
+
+@pytest.mark.parametrize(("dollars", "warnings"), [(31, 0), (29, 1)])
+def test_order__takes_two_offers__names_only_collateral_below_their_average(
+    marketplace, dollars, warnings
+):
+    _sell_collateral(marketplace, dollars)
+    marketplace.post(marketplace.holder, shares=190 * SHARE, price_usd6=30 * USD)
+    marketplace.post(marketplace.holder, shares=100 * SHARE, price_usd6=33 * USD)
+
+    order = Order(1, True, 200 * SHARE)
+    buyer = marketplace.other_holder.address
+    plan, _ = _planned(marketplace, lambda planner: planner.order(buyer, order))
+
+    assert _headings(plan).count("Cheaper shares are for sale") == warnings
+
+
+def test_order__only_collateral_is_for_sale__names_its_purchase(marketplace):
+    _sell_collateral(marketplace, 30)
+
+    order = Order(1, True, 3_000 * USD, is_in_dollars=True)
+    buyer = marketplace.other_holder.address
+    with pytest.raises(TradeRefused, match=r"at \$30.00 .* share-loan buy 1 .* --shares 100`"):
+        _planned(marketplace, lambda planner: planner.order(buyer, order))
+
+
+def test_best_bargain__without_a_least_saving__takes_an_equal_price_and_no_higher():
+    equal = CollateralSale(1, "borrower", 400 * SHARE, 95 * USD, is_auction=False)
+    bid = {"buyer": "buyer", "units": 400 * SHARE, "min_saving_usd6": 0}
+
+    assert best_bargain([equal], price_usd6=95 * USD, **bid) == equal
+    assert best_bargain([equal], price_usd6=95 * USD - 1, **bid) is None
+    assert best_bargain([equal], price_usd6=95 * USD, **bid | {"units": 0}) is None
 
 
 def test_best_bargain__tiny_own_and_dear_sales__do_not_hide_the_large_one():
