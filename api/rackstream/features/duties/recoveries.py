@@ -162,7 +162,7 @@ def revocation_duty(order: Order) -> Notice:
         " a thief can buy in the investor’s name. If the investor confirms the loss, have the"
         " wallet revoked, and do not admit it again."
     )
-    action = Action("The compliance role revokes it", _GLOSSARY, _REVOKE.format(order.owner))
+    action = Action("Revoke it", _GLOSSARY, _REVOKE.format(order.owner))
     return Notice(Kind.REVOCATION_DUE, WARNING, None, text, action, key=order.owner)
 
 

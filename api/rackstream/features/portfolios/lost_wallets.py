@@ -11,6 +11,7 @@ from rackstream.chain.followed_events import FollowedEvents
 from rackstream.chain.views import EARNED_SCALE, Block
 from rackstream.features.clusters.reader.blocks import MAX_CLUSTERS, BlockReader
 from rackstream.features.duties import recoveries
+from rackstream.features.duties.messages import passed_on
 from rackstream.features.duties.recoveries import Recovery, RecoveryStep
 from rackstream.features.notices.notice import NEWS_SECONDS, Notice
 from rackstream.features.platform.known_issues import recovers_leases
@@ -112,7 +113,10 @@ class LostWalletReader:
         duties = []
         for wallet, order in {order.owner: order for order in orders}.items():
             if admits and await self._platform.identity.can_receive(wallet, block=block.number):
-                duties.append(recoveries.revocation_duty(order))
+                duty = recoveries.revocation_duty(order)
+                if roles.COMPLIANCE_ROLE not in held:
+                    duty = passed_on(duty, "the compliance role", wallet)
+                duties.append(duty)
             if not is_agent:
                 continue
             lost = await self._accounts.read(reading, wallet)

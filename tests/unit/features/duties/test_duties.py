@@ -115,13 +115,20 @@ def test_duties__sponsor_proposes_a_change__trustee_approves_and_executes(
 
 
 def test_duties__freeze_and_order__wait_for_trustee_then_transfer_agent(
-    assert_command_ends_duty, recorded_scenario, trustee, transfer_agent, holder, other_holder
+    duties,
+    assert_command_ends_duty,
+    recorded_scenario,
+    trustee,
+    transfer_agent,
+    holder,
+    other_holder,
 ):
     enforcement = recorded_scenario.system.enforcement
     enforcement.freeze(1, other_holder, 5 * SHARE, DOCUMENT, sender=transfer_agent)
     enforcement.proposeForcedTransfer(
         1, other_holder, holder, SHARE, DOCUMENT, sender=transfer_agent
     )
+    assert duties(transfer_agent)["freeze-due"]["command"].startswith("rackstream portfolio view")
     assert_command_ends_duty(trustee, "freeze-due")
     assert_command_ends_duty(trustee, "order-due")
     days_later(30)

@@ -71,9 +71,11 @@ def test_lost_key__two_clusters__the_first_recovery_tells_the_others(
     assert duty["weight"] == "alert"
     assert duty["command"].startswith(f"rackstream share freeze create 1 --wallet {holder}")
 
-    # The KYC provider and compliance are told to revoke it, and compliance does so.
-    (duty,) = duties(kyc_provider)
-    assert duties(compliance) == [duty]
+    # Compliance is told to revoke it. The KYC provider may not, and is told to ask for that.
+    (duty,) = duties(compliance)
+    (request,) = duties(kyc_provider)
+    assert f"Ask the compliance role to run `{duty['command']}`" in request["text"]
+    terminal.ok(request["command"].removeprefix("rackstream"), kyc_provider)
     terminal.ok(duty["command"].removeprefix("rackstream"), compliance)
 
     assert recover(cluster_id=1) == steps
