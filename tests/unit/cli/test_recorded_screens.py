@@ -24,6 +24,7 @@ SCREENS = (
     *("offer a loan", "loan offers", "borrow", "repay", "call a loan"),
     *("clusters", "cluster", "uptime", "portfolio", "portfolio of a lender"),
     *("claim", "claim for somebody else", "transfer", "propose", "vote", "enforce", "bid"),
+    *("returns", "notices", "loan", "loan against shares", "auction"),
 )
 
 
@@ -117,6 +118,7 @@ def screens(
     run(None, f"share-loan admit 1 --borrower {holder}", kyc_provider)
     run("borrow", f"share-loan borrow {loan} --dollars 10000", holder)
     run("repay", "share-loan repay 1 --dollars 4000", holder)
+    run("loan against shares", f"share-loan view 1 --borrower {holder}", None)
     run("call a loan", f"share-loan call 1 --borrower {holder}", customer)
 
     run("clusters", "cluster list", None)
@@ -134,11 +136,15 @@ def screens(
     run("vote", f"vote cast 1 {proposal} for", holder)
     cluster.earn(customer, 5_000 * USD)
     run("portfolio of a lender", "portfolio view", relayer)
+    run("loan", "loan view 1", None)
+    run("returns", f"cluster returns 1 --owner {holder}", None)
+    run("notices", "portfolio notices", holder)
     run("claim as lender", "loan claim 1", relayer)
 
     days_later(80)
     run("enforce", "auction enforce 1 --amount 250000", relayer)
     run("bid", "auction bid 1 --amount 270000", customer)
+    run("auction", "auction view 1", None)
     return recorder.screens
 
 
