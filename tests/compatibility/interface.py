@@ -12,6 +12,7 @@ import json
 import re
 import runpy
 import sys
+import tomllib
 import warnings
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import redirect_stdout
@@ -38,10 +39,9 @@ from tests.support.cli.scripts import SCRIPTS, script
 
 ROOT = Path(__file__).resolve().parents[2]
 RELEASES = Path(__file__).with_name("released")
-NAMES = (
-    *("32a956d", "3cf61a4", "15b924b", "399b190", "3eec50b", "0440f55", "a71f005", "cd0d2aa"),
-    *("0d75a90", "7a7e3bd", "0ab0acb", "26651a6", "fdcab16"),
-)
+INDEX = RELEASES / "releases.toml"
+STORED_VALUES = tomllib.loads(INDEX.read_text())
+NAMES = tuple(STORED_VALUES)
 """The releases, oldest first."""
 
 DOCUMENTED_IMPORTS = {
@@ -553,20 +553,14 @@ def released(release: str, interface: str) -> list[str]:
     return sorted(statements)
 
 
-def record(demo_folder: Path) -> None:
-    """Write down today's interfaces as those of the newest release in `NAMES`."""
-    *_, previous, newest = NAMES
-    folder = RELEASES / newest
-    folder.mkdir(exist_ok=True)
+def record(demo_folder: Path, folder: Path) -> None:
+    """Write into a new folder how today's interfaces differ from those of the newest release."""
+    folder.mkdir()
     written = {name: statements() for name, statements in INTERFACES.items()}
     for name, statements in {**written, "demo": demo(demo_folder)}.items():
-        before = set(released(previous, name))
+        before = set(released(NAMES[-1], name))
         now = set(statements)
         changes = [f"+{line}\n" for line in sorted(now - before)]
         changes += [f"-{line}\n" for line in sorted(before - now)]
         if changes:
             (folder / f"{name}.diff").write_text("".join(changes))
-
-
-if __name__ == "__main__":
-    record(Path(sys.argv[1]))
