@@ -141,7 +141,7 @@ def _buy_tokens(gateway: str, api_key: str) -> str:
 
 def _collected_receipt(url: str) -> Any:
     answer = get(url)
-    is_collected = answer["collection"] and answer["collection"]["transaction"]
+    is_collected = answer.get("collection", {}).get("transaction")
     return answer["receipt"] if is_collected else None
 
 
