@@ -330,8 +330,7 @@ class Drill:
         machine.start()
         machine.until(lambda: rack.admitted_gpus() == [old], "lessee's login after the reboot")
         machine.until(lambda: machine.is_ready(*SENDERS, "agent"), "readiness")
-        # The agent knows its GPUs after its first minute.
-        machine.pass_time(60)
+        machine.until(self.samples_a_new_gpu, "sample of the new GPU", pause=1)
 
         said = machine.run(self.advice("gpus").replace("OLD", old))
         assert "lacks 1 GPU of lease 1" in said
@@ -343,6 +342,11 @@ class Drill:
         self.reported(1)
         machine.until(lambda: rack.admitted_gpus() == ["GPU-new"], "lessee's login to the new GPU")
         self.recovers("a reboot, and the replacement of a leased GPU")
+
+    def samples_a_new_gpu(self):
+        """The agent learns of a new GPU from its samples, which it takes once a minute."""
+        self.machine.pass_time(60)
+        return self.machine.get("agent", "/readyz").json()["unregistered"]
 
     def backup_by_root(self):
         machine = self.machine
