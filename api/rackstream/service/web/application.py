@@ -88,7 +88,7 @@ def _restore_examples(app: FastAPI, document: dict[str, Any]) -> None:
         if not isinstance(route, APIRoute) or not route.include_in_schema:
             continue
         declared = route.responses.get(200, {}).get("content", {})
-        for method, (media_type, content) in product(route.methods, declared.items()):
+        for method, (media_type, content) in product(route.methods or (), declared.items()):
             if "example" in content:
                 answer = document["paths"][route.path_format][method.lower()]["responses"]["200"]
                 answer["content"][media_type]["example"] = content["example"]
