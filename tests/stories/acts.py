@@ -336,10 +336,13 @@ def _check_the_end(story, name):
     can_be_taken = any(offer.covered_usd6 for offer in held.open_offers)
     findings.check(not can_be_taken, "the end: no offer can be taken", name)
     # A gain leaves out what came or went without a price, and its note says so.
-    notes = " ".join(note for row in held.positions for note in row.notes)
+    positions = story.positions(name)
+    notes = " ".join(note for row in positions for note in row.notes)
     if not re.search("[Tt]ransfer|unknown|assigned", notes):
-        gain = sum(row.current_gain_usd6 or 0 for row in story.positions(name))
-        cash = invested_transfers(story, name).total()
+        gain = sum(row.current_gain_usd6 or 0 for row in positions)
+        # Nobody claims for a lost wallet in a cluster that has not recovered it.
+        lost = (story.platform.portfolio(wallet) for wallet in story.lost_wallets[name])
+        cash = invested_transfers(story, name).total() + sum(left.claimable_usd6 for left in lost)
         findings.check_equal("the end: gain is cash", gain, cash, name, DUST)
 
 

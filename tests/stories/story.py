@@ -3,10 +3,12 @@
 import json
 import re
 from collections import defaultdict
+from contextlib import suppress
 from functools import cache
 
 import httpx
 
+from rackstream import NewTerms
 from rackstream.features.portfolios.schemas import ListedPosition
 from tests.e2e.advice.story import Story, is_order, said_by
 from tests.stories.findings import Findings
@@ -59,10 +61,16 @@ class RandomStory(Story):
         if plan is None or not plan.transactions:
             return False
         findings.log.append(f"{name}: {_as_call(verb, arguments, keywords)}")
-        findings.check_text(f"review of {verb}", repr(plan))
-        outcome = findings.attempt(f"send {verb}", plan.send, may_refuse=False)
+        outcome = findings.attempt(f"send {verb}", self._send, verb, plan, may_refuse=False)
         findings.done[verb] += 1
         return outcome is not None
+
+    def _send(self, verb, plan):
+        """An order in several stages shows the terms of each, as `library.md` describes."""
+        while True:
+            self.findings.check_text(f"review of {verb}", repr(plan))
+            with suppress(NewTerms):
+                return plan.send()
 
     def shortcut(self, verb, *arguments, **keywords):
         """Call one of the local platform's shortcuts, such as `simulate`."""

@@ -103,7 +103,7 @@ def for_voter(
             action = notice.action
             if notice.kind is Kind.DELEGATION and notice.key not in asked:
                 # The holder has nothing else to delegate.
-                action = see_loan(pledged[notice.cluster_id])
+                action = see_loan(pledged[ClusterId(notice.cluster_id or 0)])
             yield replace(notice, text=f"{notice.text} {hint}", action=action)
         elif notice.kind is not Kind.DELEGATION or notice.key in asked:
             yield notice
