@@ -5,7 +5,7 @@ import random
 import re
 from typing import NamedTuple
 
-from tests.stories.cash import invested_transfers, transfers
+from tests.stories.cash import portfolio_cash, transfers
 from tests.stories.findings import DUST, USD
 from tests.stories.story import DIRECT, INVESTORS, OFFERED, PLANNED
 
@@ -342,7 +342,7 @@ def _check_the_end(story, name):
         gain = sum(row.current_gain_usd6 or 0 for row in positions)
         # Nobody claims for a lost wallet in a cluster that has not recovered it.
         lost = (story.platform.portfolio(wallet) for wallet in story.lost_wallets[name])
-        cash = invested_transfers(story, name).total() + sum(left.claimable_usd6 for left in lost)
+        cash = portfolio_cash(story, name) + sum(left.claimable_usd6 for left in lost)
         findings.check_equal("the end: gain is cash", gain, cash, name, DUST)
 
 

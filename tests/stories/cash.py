@@ -4,6 +4,8 @@ from collections import Counter
 
 from eth_utils import keccak
 
+from tests.stories.story import DIRECT, OFFERED
+
 
 def _topic(signature):
     return f"0x{keccak(text=signature).hex()}"
@@ -42,3 +44,16 @@ def invested_transfers(story, name):
     for log in logs(story, topics=[_BIDS]):
         by_transaction.pop(log["transactionHash"], None)
     return by_transaction
+
+
+def portfolio_cash(story, name):
+    """What a party has taken out, less what it has paid in. As `invest.md` says, a portfolio leaves
+    out the income that others have assigned to its owner."""
+    payees = story.wallets(name)
+    assigned = 0
+    for cluster in (OFFERED, DIRECT):
+        claims = story.contract("ClusterShare", cluster).events.AssignedIncomeClaimed
+        for claim in claims.get_logs(from_block=0):
+            if claim.args.payee in payees:
+                assigned += claim.args.amountUsd6
+    return invested_transfers(story, name).total() - assigned

@@ -4,7 +4,7 @@ stablecoin's transfers."""
 from collections import Counter
 from decimal import Decimal
 
-from tests.stories.cash import invested_transfers, logs
+from tests.stories.cash import invested_transfers, logs, portfolio_cash
 from tests.stories.findings import DUST, USD
 from tests.stories.opening import EQUITY
 from tests.stories.story import DIRECT, INVESTORS, OFFERED, PLANNED
@@ -55,9 +55,7 @@ def _units(lines):
 
 def _check_portfolio(story, name, positions):
     net = _total(positions, "taken_out_usd6") - _total(positions, "paid_usd6")
-    story.findings.check_equal(
-        "cash: portfolio", net, invested_transfers(story, name).total(), name
-    )
+    story.findings.check_equal("cash: portfolio", net, portfolio_cash(story, name), name)
     for row in positions:
         lowest = min(row.current_value_usd6, row.income_usd6, row.lost_usd6)
         story.findings.check(
