@@ -15,7 +15,7 @@ from rackstream.features.offerings.allotments import AllotmentTasks
 from rackstream.features.offerings.tasks import DeliveryWatch, LostWalletTasks, OfferingTasks
 from rackstream.features.payments.tasks import StuckPaymentTasks
 from rackstream.features.prepayments.tasks import PrepaymentRefundTasks
-from rackstream.features.reporters.tasks import FinalizeTasks
+from rackstream.features.reporters.tasks import FinalizeTasks, ReporterSetTasks
 from rackstream.features.share_loans.tasks import ShareLoanTasks
 from rackstream.features.shares.tasks import ExpiredPledgeTasks
 from rackstream.features.votes.tasks import VoteTasks
@@ -33,6 +33,7 @@ def task_finders(
     return [
         AllotmentTasks(context, settings.day_wei),
         FinalizeTasks(context),
+        ReporterSetTasks(context),
         SpecTasks(context),
         DistributionTasks(context, settings.interval_s),
         LostWalletTasks(context),

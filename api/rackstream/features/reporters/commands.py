@@ -188,11 +188,14 @@ async def schedule_set(run: Run, operators: tuple[Address, ...]) -> None:
     """
     from rackstream.features.reporters.plans import reporters
 
-    await run.send(await reporters.schedule_set(run.platform, run.address, operators))
+    plan = await reporters.schedule_set(run.platform, run.address, operators)
+    await run.send(plan)
     await list_reporters.call(run)
-    run.warn(
-        "When the set is due, a keeper starts it. Without one: `rackstream reporter set activate`"
-    )
+    if plan.steps:
+        run.warn(
+            "When the set is due, a keeper starts it. Without one:"
+            " `rackstream reporter set activate`"
+        )
 
 
 @sets.sends("activate", signer="anybody")

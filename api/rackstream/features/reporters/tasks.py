@@ -1,8 +1,11 @@
-"""A keeper task that finalises metrics whose dispute window has ended, if no reporter did."""
+"""The keeper finalises metrics whose dispute window has ended, if no reporter did. It also
+activates a scheduled set of reporters."""
 
 from __future__ import annotations
 
-from rackstream.kit.tasks import REPORTERS_SECONDS, ClusterTaskFinder, Task
+from rackstream.chain.views import Block
+from rackstream.features.reporters.plans.reporters import activate_set
+from rackstream.kit.tasks import REPORTERS_SECONDS, ClusterTaskFinder, Task, TaskFinder
 from rackstream.service.finalizing import next_finalization
 from rackstream.types import ClusterId
 
@@ -15,3 +18,15 @@ class FinalizeTasks(ClusterTaskFinder):
         function, step = due
         epoch = await self.platform.oracle.resolved_epoch(cluster_id)
         return [Task(f"{function}/{cluster_id}/{epoch}", step, REPORTERS_SECONDS)]
+
+
+class ReporterSetTasks(TaskFinder):
+    async def search(self, block: Block) -> list[Task]:
+        _, due_at = await self.platform.contract("ReporterRegistry").read("scheduledSet")
+        if not 0 < due_at <= block.time:
+            return []
+        (step,) = (await activate_set(self.platform, self.context.account)).steps
+        # While a member lacks its bond, the call can succeed with only a new key. The set is
+        # then still due, under another id.
+        set_id = await self.platform.oracle.reporter_set_id()
+        return [Task(f"activate-reporters/{set_id}", step)]

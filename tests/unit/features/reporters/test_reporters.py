@@ -12,10 +12,14 @@ from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.signatures import Signer
 from rackstream.errors import InvalidInput
 from rackstream.features.reporters.plans import disputes
+from rackstream.features.reporters.tasks import ReporterSetTasks
 from tests.support.contracts.oracle import Figures
 from tests.support.contracts.reporters import BOND, Operators, key_of
 from tests.support.contracts.scenario import USD, travel_to
 from tests.support.deployments import reporter_setup
+from tests.support.features.owners import deployment, run_keeper  # noqa: F401
+
+# ruff: noqa: F811
 
 DAY = 86_400
 
@@ -117,6 +121,36 @@ def test_set__from_the_first_to_an_exit__shown_with_times(
     assert "can withdraw its bond from" in terminal.refused("reporter bond withdraw", customer)
     travel_to(chain.blocks.head.timestamp + 14 * DAY)
     assert terminal.json("reporter bond withdraw", customer)["amountUsd6"] == str(BOND)
+
+
+def test_keeper__scheduled_set__is_activated_once_it_is_due(
+    terminal, operators, register, run_keeper, holder, customer, oracle_admin
+):
+    """The second set only drops a member, so there is no new reporter that would activate it."""
+    register(holder, key_name="one")
+    register(customer, key_name="two")
+    first, second = operators.addresses
+    terminal.ok(f"reporter set schedule {first} {second}", oracle_admin)
+    assert run_keeper(ReporterSetTasks) == (["activate-reporters"], "")
+
+    terminal.ok(f"reporter set schedule {first}", oracle_admin)
+    assert run_keeper(ReporterSetTasks) == ([], "")
+    travel_to(chain.blocks.head.timestamp + DAY)
+    run_keeper(ReporterSetTasks)
+
+    assert operators.registry.operators() == [first]
+
+
+def test_set_schedule__repeated__sends_nothing(terminal, operators, register, holder, oracle_admin):
+    """Scheduling the active set again would block every other set for a day."""
+    register(holder, key_name="one")
+    line = f"reporter set schedule {holder.address}"
+    terminal.ok(line, oracle_admin)
+
+    assert "already scheduled" in terminal.ok(line, oracle_admin)
+    terminal.ok("reporter set activate", holder)
+    assert "already active" in terminal.ok(line, oracle_admin)
+    assert terminal.json("reporter list")["scheduledAt"] is None
 
 
 def test_status__from_no_reporter_to_a_dispute_window__names_the_next_command(

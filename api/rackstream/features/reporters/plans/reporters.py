@@ -82,12 +82,17 @@ async def withdraw_bond(platform: Platform, operator: Address) -> Plan:
 
 async def schedule_set(platform: Platform, admin: Address, operators: Sequence[Address]) -> Plan:
     """Plan to schedule the next reporter set. Reporters take turns in the order of `operators`."""
+    current = await read_set(platform)
+    newest = [member.address for member in current.scheduled or current.members]
+    if newest == list(operators):
+        state = "scheduled" if current.scheduled else "active"
+        return Plan(note=f"Nothing sent: this set is already {state}.")
     text = f"Schedule a set of {counted(len(operators), 'reporter')}: {', '.join(operators)}."
     return Plan.of(
         platform.contract("ReporterRegistry").step("scheduleSet", list(operators), text=text),
         terms=[
             f"{member.address} is in the active set, and not in the new one."
-            for member in (await read_set(platform)).members
+            for member in current.members
             if member.address not in operators
         ],
     )
