@@ -267,6 +267,11 @@ class WaterfallState:
     holders_streamed: int
 
     @property
+    def holders_deferred(self) -> int:
+        """The holders' income that the share could not accept yet. A distribution tries again."""
+        return self.holders_assigned - self.holders_streamed
+
+    @property
     def unpaid_costs(self) -> int:
         """The running costs that the operator would still be owed after a distribution."""
         return max(self.operator_shortfall - self.undistributed, 0)

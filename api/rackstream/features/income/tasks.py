@@ -8,12 +8,13 @@ from typing import Final
 
 from rackstream.chain.block_time import Span
 from rackstream.chain.contracts.prepayments import read_prepaid, release_steps
+from rackstream.chain.views import WaterfallState
 from rackstream.domain.revenue.prepayments import Prepayment
 from rackstream.domain.signing.hashing import keccak256
-from rackstream.errors import EventsUnavailable
+from rackstream.errors import ContractReverted, EventsUnavailable
 from rackstream.features.income.plans.waterfall import distribution_step
 from rackstream.kit.tasks import ClusterTaskFinder, Task, TaskContext
-from rackstream.types import ClusterId
+from rackstream.types import DAY_SECONDS, ClusterId
 
 LOOKBACK: Final = Span(100_000, 1)
 """How far back the keeper searches for a cluster's last distribution: more than a day."""
@@ -38,6 +39,7 @@ class DistributionTasks(ClusterTaskFinder):
         self._distributions: dict[ClusterId, _Distribution] = {}
         self._all_released_at: dict[ClusterId, int] = {}
         self._to_release: dict[ClusterId, list[Prepayment]] = {}
+        self._unreleasable_usd6: dict[ClusterId, int] = {}
         self._distributed_at = context.gauge(
             "distributed_at_seconds",
             "Unix second of a cluster's last distribution of income, by whomever.",
@@ -50,13 +52,16 @@ class DistributionTasks(ClusterTaskFinder):
         )
 
     async def due_in(self, cluster_id: ClusterId) -> list[Task]:
-        tasks = await self._find_due(cluster_id)
+        state = await self._waterfall.state(cluster_id)
+        tasks = await self._find_due(cluster_id, state)
         if not tasks:
             self._to_release.pop(cluster_id, None)
+        blocked_usd6 = state.holders_deferred + self._unreleasable_usd6.get(cluster_id, 0)
+        if state.received or blocked_usd6:
+            self._undistributed.labels(cluster_id).set(state.undistributed + blocked_usd6)
         return tasks
 
-    async def _find_due(self, cluster_id: ClusterId) -> list[Task]:
-        state = await self._waterfall.state(cluster_id)
+    async def _find_due(self, cluster_id: ClusterId, state: WaterfallState) -> list[Task]:
         if state.received == 0:
             return await self._releases(cluster_id)
         split = state.received - state.undistributed
@@ -68,7 +73,6 @@ class DistributionTasks(ClusterTaskFinder):
             if cluster_id in self._distributions:
                 self._to_release.pop(cluster_id, None)
             self._distributions[cluster_id] = last
-        self._undistributed.labels(cluster_id).set(state.undistributed)
         self._distributed_at.labels(cluster_id).set(last.at)
         # Releases have a timer of their own, because others can distribute without releasing.
         since = min(last.at, self._all_released_at.get(cluster_id, 0))
@@ -81,9 +85,33 @@ class DistributionTasks(ClusterTaskFinder):
         step = distribution_step(self.platform, cluster_id)
         # Reports release money from the escrow, so there can be work without new income.
         for_holders = await self.context.simulate(step)
-        if for_holders is None or max(state.undistributed, for_holders) < self.context.min_usd6:
+        if for_holders is None:
             return []
-        return [Task(f"distribute/{cluster_id}/{split}/{state.holders_assigned}", step)]
+        purpose = f"distribute/{cluster_id}/{split}/{state.holders_assigned}"
+        if max(state.undistributed, for_holders) >= self.context.min_usd6:
+            return [Task(purpose, step)]
+        if await self._is_worth_retrying(cluster_id, state.holders_deferred):
+            # The share can refuse the money for other reasons too, so try only once a day.
+            return [Task(f"{purpose}/{now // DAY_SECONDS}", step)]
+        return []
+
+    async def _is_worth_retrying(self, cluster_id: ClusterId, deferred_usd6: int) -> bool:
+        """Whether enough of the holders' income waits, and the stablecoin would move it now.
+
+        A distribution succeeds even if it defers that income again, so simulating it shows nothing.
+        """
+        if deferred_usd6 < max(self.context.min_usd6, 1):
+            return False
+        share = await self.platform.share(cluster_id)
+        stablecoin = self.platform.stablecoin
+        transfer = stablecoin.encode("transfer", share.address, deferred_usd6)
+        try:
+            await self.platform.client.call(
+                stablecoin.address, transfer, sender=self._waterfall.address
+            )
+        except ContractReverted:
+            return False
+        return True
 
     async def _releases(self, cluster_id: ClusterId) -> list[Task]:
         """Return the batches of releases that come before the next distribution.
@@ -97,7 +125,9 @@ class DistributionTasks(ClusterTaskFinder):
         unchanged = set(prepaid.due)
         left = [prepayment for prepayment in chosen if prepayment in unchanged]
         steps = release_steps(self.platform, cluster_id, left)
-        if not steps or await self.context.simulate(steps[0]) is None:
+        is_refused = bool(steps) and await self.context.simulate(steps[0]) is None
+        self._unreleasable_usd6[cluster_id] = prepaid.due_usd6 if is_refused else 0
+        if is_refused:
             return []
         released_before = sum(prepayment.released_usd6 for prepayment in chosen)
         prefix = f"release-prepaid/{cluster_id}/{released_before}"

@@ -40,7 +40,7 @@ class AccruedReader:
         loans = await self._loans.loans(reading, cluster_id)
         income = cluster.income
         reserve_usd6 = income.reserve_assigned - income.reserve_drawn
-        deferred_usd6 = income.holders_assigned - income.holders_streamed
+        deferred_usd6 = income.holders_deferred
         return accrued_income(
             payers.ledger,
             supply=cluster.share.supply,

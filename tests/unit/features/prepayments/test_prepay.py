@@ -187,6 +187,43 @@ def test_distribute__during_a_pause__leaves_the_release_out(
     assert sent == []
 
 
+def test_keeper__paused_stablecoin__counts_all_income_that_waits(
+    terminal, system, run_keeper, customer, deployer
+):
+    """Nothing can be released or streamed, so the alert about waiting income must see both."""
+    terminal.ok(PREPAY_A_YEAR, customer)
+    days_later(2)
+    system.stablecoin.pause(sender=deployer)
+    run_keeper(DISTRIBUTION_TASKS)
+    assert run_keeper.metric("undistributed_usd6") == about(2_000)
+
+    system.stablecoin.unpause(sender=deployer)
+    assert run_keeper(DISTRIBUTION_TASKS)[0] == ["release-prepaid"]
+    system.stablecoin.pause(sender=deployer)
+    assert run_keeper(DISTRIBUTION_TASKS)[0] == ["distribute"]
+    run_keeper(DISTRIBUTION_TASKS)
+    deferred_usd6 = system.waterfall.state(1).holdersAssigned
+    assert deferred_usd6 > 1_000 * USD
+    assert run_keeper.metric("undistributed_usd6") == about(deferred_usd6 / USD)
+
+
+def test_keeper__holders_part_deferred_by_a_pause__streams_it_without_new_income(
+    terminal, system, run_keeper, customer, deployer
+):
+    """A retry during the pause would only waste gas."""
+    terminal.ok("income pay 1 --dollars 5000", customer)
+    system.stablecoin.pause(sender=deployer)
+    assert run_keeper(DISTRIBUTION_TASKS)[0] == ["distribute"]
+    days_later(1)
+    assert run_keeper(DISTRIBUTION_TASKS)[0] == []
+
+    system.stablecoin.unpause(sender=deployer)
+    assert run_keeper(DISTRIBUTION_TASKS)[0] == ["distribute"]
+
+    state = system.waterfall.state(1)
+    assert state.holdersStreamed == state.holdersAssigned > 0
+
+
 def test_keeper__many_prepayments__releases_those_worth_it_then_distributes(
     system, run_keeper, customer, monkeypatch
 ):
