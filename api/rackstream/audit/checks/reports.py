@@ -69,8 +69,8 @@ _PARALLEL_REPORTS: Final = 3
 _PARALLEL_DOWNLOADS: Final = 8
 
 _ASK_REPORTERS: Final = (
-    "name reporters (--reporter URL), a folder with their files (--samples) or an archive"
-    " (--archive)"
+    "name reporters (--reporter URL, repeatable), or a folder with their files (--samples)."
+    " An archive (--archive) is enough only for older hours of clusters that are not attested"
 )
 
 
