@@ -141,16 +141,16 @@ def test_keeper__scheduled_set__is_activated_once_it_is_due(
     assert operators.registry.operators() == [first]
 
 
-def test_set_schedule__repeated__sends_nothing(terminal, operators, register, holder, oracle_admin):
-    """Scheduling the active set again would block every other set for a day."""
+def test_set_schedule__repeated__is_no_error(terminal, operators, register, holder, oracle_admin):
+    """Scheduling the active set again blocks every other set for a day, so it warns."""
     register(holder, key_name="one")
     line = f"reporter set schedule {holder.address}"
     terminal.ok(line, oracle_admin)
 
     assert "already scheduled" in terminal.ok(line, oracle_admin)
     terminal.ok("reporter set activate", holder)
-    assert "already active" in terminal.ok(line, oracle_admin)
-    assert terminal.json("reporter list")["scheduledAt"] is None
+    assert "already active" in terminal.run(line, oracle_admin).stderr
+    assert terminal.json("reporter list")["scheduledAt"]
 
 
 def test_status__from_no_reporter_to_a_dispute_window__names_the_next_command(

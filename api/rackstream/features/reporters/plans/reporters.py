@@ -83,18 +83,20 @@ async def withdraw_bond(platform: Platform, operator: Address) -> Plan:
 async def schedule_set(platform: Platform, admin: Address, operators: Sequence[Address]) -> Plan:
     """Plan to schedule the next reporter set. Reporters take turns in the order of `operators`."""
     current = await read_set(platform)
-    newest = [member.address for member in current.scheduled or current.members]
-    if newest == list(operators):
-        state = "scheduled" if current.scheduled else "active"
-        return Plan(note=f"Nothing sent: this set is already {state}.")
+    if current.scheduled and [member.address for member in current.scheduled] == list(operators):
+        return Plan(note="Nothing sent: this set is already scheduled.")
+    active = [member.address for member in current.members]
+    terms = [
+        f"{address} is in the active set, and not in the new one."
+        for address in active
+        if address not in operators
+    ]
+    if active == list(operators):
+        terms.append("This set is already active. While it waits a day, no other can be scheduled.")
     text = f"Schedule a set of {counted(len(operators), 'reporter')}: {', '.join(operators)}."
     return Plan.of(
         platform.contract("ReporterRegistry").step("scheduleSet", list(operators), text=text),
-        terms=[
-            f"{member.address} is in the active set, and not in the new one."
-            for member in current.members
-            if member.address not in operators
-        ],
+        terms=terms,
     )
 
 
