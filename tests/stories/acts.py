@@ -320,6 +320,8 @@ def wind_up(story, turn):
     """Sell everything, and pay everybody. Then nothing has a value, and each gain is cash."""
     for cluster in (OFFERED, DIRECT):
         sell_cluster(story, turn._replace(cluster=cluster))
+        # There is no keeper, and revenue can arrive after the sale.
+        story.command("issuer", f"income distribute {cluster}")
     story.shortcut("advance", days=130)
     for name in INVESTORS:
         claim(story, turn._replace(actor=name))
