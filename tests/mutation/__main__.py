@@ -31,7 +31,7 @@ from rich.progress import (
 from tests.mutation.judging import Judge, Results, Verdict
 from tests.mutation.mutants import Mutant, mutants_of
 from tests.mutation.python_mutants import LOGIC, python_mutants_of
-from tests.mutation.python_suites import PACKAGE, PythonSuites
+from tests.mutation.python_suites import FIRST_STAGE, PACKAGE, PythonSuites
 from tests.mutation.report import REQUIRED, Report
 from tests.mutation.sampling import SEED, sample
 from tests.mutation.suites import Suites
@@ -134,7 +134,9 @@ def _run(arguments: argparse.Namespace) -> None:
     for table in report.tables():
         console.print(table, "")
     if report.classes:
-        console.print(f"logic: {float(report.required_score):.1%} killed")
+        by_units = float(report.required_score_of(FIRST_STAGE))
+        by_all = float(report.required_score)
+        console.print(f"logic: {by_units:.1%} killed by unit tests, {by_all:.1%} by both stages")
     wrong = problems(verdicts, made, reasons)
     if not report.is_enough:
         killed = float(report.required_score)

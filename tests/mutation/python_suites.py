@@ -1,6 +1,8 @@
-"""Selects the unit tests that judge a Python mutant: those that reach its line, nearest first.
+"""Selects the tests that judge a Python mutant.
 
-The tests run once under coverage, a folder at a time. A new test repeats only its own file.
+1. The unit tests that reach its line, nearest first. To find them, the unit tests run once under
+   coverage, a folder at a time. A new test repeats only its own file.
+2. The page tests and stories, which check most of what the readers compute.
 """
 
 from __future__ import annotations
@@ -20,10 +22,18 @@ from tests.mutation.python_mutants import ON_IMPORT
 from tests.mutation.suites import Stage, Suites
 
 PACKAGE = "api/rackstream/"
+FIRST_STAGE = "unit"
+SECOND_STAGE = "pages and stories"
 SECONDS = 120
-"""After this time, a mutant's remaining tests are skipped."""
+"""After this time, a mutant's remaining unit tests are skipped."""
 
 _UNIT = "tests/unit/"
+_PAGES_AND_STORIES = (
+    "tests/integration/test_web",
+    "tests/e2e/test_deal.py",
+    "tests/e2e/advice/test_",
+    "tests/browser/test_journeys.py",  # Last: pytest-asyncio fails after Playwright.
+)
 _NOT_OF_THE_PACKAGE = ("symbolic", "toolchain")
 _PYTEST = (sys.executable, "-m", "pytest", "-x", "-q", "-p", "no:cacheprovider")
 
@@ -35,8 +45,9 @@ class PythonSuites(Suites):
         self._reach: dict[str, dict[int, set[str]]] = {}
 
     def stages(self, source: str) -> list[Stage]:
-        """The coverage runs that are still missing."""
-        return [run for folder, run in self._coverage_runs.items() if self._judges(folder, source)]
+        """The second stage, and the coverage runs that are still missing."""
+        runs = [run for folder, run in self._coverage_runs.items() if self._judges(folder, source)]
+        return [*self._second_stage(), *runs]
 
     def passed(self, stage: Stage) -> None:
         """Link each test file of a coverage run to its data."""
@@ -44,6 +55,16 @@ class PythonSuites(Suites):
             self._test_files[name].symlink_to(Path(stage.environment["COVERAGE_FILE"]).name)
 
     def stages_of(self, mutant: Mutant) -> list[Stage]:
+        return [*self._unit_stage(mutant), *self._second_stage()]
+
+    def _second_stage(self) -> list[Stage]:
+        tests = [test for start in _PAGES_AND_STORIES for test in sorted(self._below(start))]
+        if self._is_quick or not tests:
+            return []
+        stage = Stage(SECOND_STAGE, (*_PYTEST, *tests), self._inputs(set(tests)), is_forge=False)
+        return [replace(stage, kills_on_import=True)]
+
+    def _unit_stage(self, mutant: Mutant) -> list[Stage]:
         reach = self.reach(mutant.file)
         if mutant.where == ON_IMPORT:
             tests = self._importers(mutant.file).union(*reach.values())
@@ -57,7 +78,7 @@ class PythonSuites(Suites):
         ordered = sorted(needed, key=lambda test: (_distance(mutant.file, test), test))
         limits = (f"--session-timeout={SECONDS}", f"--timeout={SECONDS}")
         command = (*_PYTEST, *limits, *ordered)
-        stage = Stage("unit", command, self._inputs(files), is_forge=False)
+        stage = Stage(FIRST_STAGE, command, self._inputs(files), is_forge=False)
         return [replace(stage, seconds=3 * SECONDS, kills_on_import=True)]
 
     def reach(self, source: str) -> dict[int, set[str]]:

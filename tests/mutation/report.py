@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from fractions import Fraction
 from typing import Any
 
@@ -36,10 +36,15 @@ class Report:
     @property
     def required_score(self) -> Fraction:
         """The score of the classes that must be killed."""
+        return _score(self._required())
+
+    def required_score_of(self, stage: str) -> Fraction:
+        """The same, counting only the mutants that one stage killed."""
         return _score(
-            verdict
-            for verdict in self.verdicts
-            if not self.classes or verdict.mutant.operator in self.classes
+            replace(verdict, outcome="survived")
+            if verdict.is_killed and verdict.stage != stage
+            else verdict
+            for verdict in self._required()
         )
 
     @property
@@ -77,6 +82,13 @@ class Report:
                 for verdict in self._ordered()
             ],
         }
+
+    def _required(self) -> list[Verdict]:
+        return [
+            verdict
+            for verdict in self.verdicts
+            if not self.classes or verdict.mutant.operator in self.classes
+        ]
 
     def _ordered(self) -> list[Verdict]:
         return sorted(self.verdicts, key=lambda one: (one.mutant.file, one.mutant.change.start))

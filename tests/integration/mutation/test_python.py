@@ -6,12 +6,14 @@ import py_compile
 import subprocess
 import sys
 from dataclasses import replace
+from fractions import Fraction
 
 import pytest
 
 from tests.mutation.judging import Judge, Results
 from tests.mutation.python_mutants import python_mutants_of
 from tests.mutation.python_suites import PythonSuites
+from tests.mutation.report import Report
 from tests.mutation.suites import Stage
 from tests.mutation.syntax import Source
 from tests.mutation.unreached import unreached_guards
@@ -52,6 +54,12 @@ def test_pay__first_user_of_the_fixture__runs_it(paid):
 def test_pay__ten__takes_the_fee(paid):
     assert paid == 8
 """,
+    "tests/e2e/test_deal.py": b"""
+from rackstream.features.till.plans import pay
+
+def test_deal__the_largest_payment__is_accepted():
+    assert pay(100) == 98
+""",
 }
 
 
@@ -79,7 +87,7 @@ def test_python_mutants_of__a_negation_that_does_not_compile__drops_it():
     assert mutant.now == "if found := first and second:"
 
 
-def test_judge__lines_reached_by_a_shared_fixture__are_judged_by_all_its_users(tmp_path):
+def test_judge__python_mutants__meet_all_users_of_a_fixture_and_then_the_stories(tmp_path):
     suites = PythonSuites(FILES, tmp_path / "coverage")
     workspace = Workspace(tmp_path, tmp_path / "tree")
     workspace.fill(FILES)
@@ -92,12 +100,20 @@ def test_judge__lines_reached_by_a_shared_fixture__are_judged_by_all_its_users(t
         replace(stage, environment={**stage.environment, **only_needed_plugins}), *rest
     )
     judge = Judge(suites, Results(tmp_path / "results.jsonl"), [workspace])
-    expected = {"3": "killed", "if amount >= 100:": "survived", "return amount + FEE": "killed"}
+    expected = {
+        "3": ("killed", "unit"),
+        "return amount + FEE": ("killed", "unit"),
+        "if amount >= 100:": ("killed", "pages and stories"),
+        "if amount > 101:": ("survived", ""),
+    }
+    mutants = [mutant for mutant in python_mutants_of(PLANS) if mutant.now in expected]
 
     judge.check_originals([PLANS.path], lambda *_: None)
-    verdicts = judge.judge(mutant for mutant in python_mutants_of(PLANS) if mutant.now in expected)
+    report = Report(mutants, list(judge.judge(mutants)), {})
 
-    assert {verdict.mutant.now: verdict.outcome for verdict in verdicts} == expected
+    assert {each.mutant.now: (each.outcome, each.stage) for each in report.verdicts} == expected
+    assert report.required_score_of("unit") == Fraction(2, 4)
+    assert report.required_score == Fraction(3, 4)
     assert list(unreached_guards(PLANS, suites.reach(PLANS.path))) == [
         f'{PLANS.path}:12: raise ValueError("too much")'
     ]
