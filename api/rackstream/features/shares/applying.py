@@ -8,16 +8,47 @@ from urllib.parse import urlsplit
 
 import httpx
 
+from rackstream.chain.platform import Platform
+from rackstream.chain.roles import KYC_PROVIDER_ROLE
 from rackstream.chain.signer import AccountSigner, KeySigner
 from rackstream.domain.signing.codec import parse_json, parse_object, to_hex
 from rackstream.errors import ConfigurationError, Conflict, Malformed, PeerUnavailable, reason_of
+from rackstream.features.platform.joining import directory_of
+from rackstream.features.platform.reader import members_of
+from rackstream.features.shares.contract import InvestorClass
+from rackstream.kit.cli.connection import Connection
 from rackstream.limited_http import AsyncLimitedClient
 from rackstream.redaction import host_of
+from rackstream.types import Address
 
 _TIMEOUT_SECONDS: Final = 30
 _MAX_ANSWER_BYTES: Final = 65_536
 _POLLS: Final = 90
 _POLL_SECONDS: Final = 2
+
+
+async def find_page(platform: Platform, connection: Connection) -> str | None:
+    """Return the page for applications that the profile names, or that the platform publishes."""
+    if connection.apply_url:
+        return connection.apply_url
+    pages = await directory_of(platform, connection).current("admissions")
+    return pages[0].url if pages else None
+
+
+async def ask_provider(platform: Platform, wallet: Address) -> str:
+    """Tell an applicant who has no page to apply on how a KYC provider admits the wallet."""
+    details = "--reference REFERENCE --salt SALT --country COUNTRY --class CLASS"
+    if known := await platform.identity.attestation_of(wallet):
+        details = (
+            f"--investor-id {to_hex(known.investor_id)} --country {known.country}"
+            f" --class {InvestorClass(known.investor_class).name.lower()} --renew"
+        )
+    providers = " or ".join(await members_of(platform, KYC_PROVIDER_ROLE)) or "none is appointed"
+    return (
+        "No application was sent, because no page for applications is known. If the platform has"
+        " one, add it to your profile with --apply-url. Otherwise ask a KYC provider"
+        f" ({providers}) to run `rackstream investor admit --wallet {wallet} {details}`"
+    )
 
 
 async def apply(

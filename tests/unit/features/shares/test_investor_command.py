@@ -27,6 +27,10 @@ def is_admitted(record, attestation):
     return record.read(lambda platform: reader.is_admitted(platform, attestation))
 
 
+def advised_command(text):
+    return re.search("`rackstream (investor [^`]+)`", " ".join(text.split()))[1]
+
+
 def test_admit__signed_by_a_provider__admits_exactly_that_investor(
     record, recorded_scenario, attestation, kyc_provider
 ):
@@ -64,6 +68,24 @@ def test_admit__twice__shows_the_terms_and_attests_again_only_to_renew(
     renewed = terminal.json(f"{line} --renew --days 700", kyc_provider)
     known = recorded_scenario.system.identity.attestationOf(holder)
     assert renewed["expiresAt"] == known.expiresAt == known.issuedAt + 700 * 86_400
+
+
+@pytest.mark.parametrize("days_later", [9, 11], ids=["ending", "ended"])
+def test_apply__advised_without_a_page__names_the_providers_renewal(
+    terminal, recorded_scenario, holder, kyc_provider, days_later
+):
+    identity = recorded_scenario.system.identity
+    admit = f"investor admit --wallet {holder.address} {DUTCH_PROFESSIONAL} --days 10"
+    terminal.ok(admit, kyc_provider)
+    chain.mine(deltatime=days_later * 86_400)
+
+    answer = terminal.ok(advised_command(terminal.ok("portfolio view", holder)), holder)
+    terminal.ok(advised_command(answer), kyc_provider)
+
+    assert kyc_provider.address in answer
+    known = identity.attestationOf(holder)
+    assert known.expiresAt > chain.blocks.head.timestamp + 364 * 86_400
+    assert (known.country, known.investorClass) == (528, InvestorClass.PROFESSIONAL)
 
 
 @pytest.mark.parametrize(
