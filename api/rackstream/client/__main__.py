@@ -99,7 +99,7 @@ def _parser() -> argparse.ArgumentParser:
     chat = commands.add_parser("chat", help="ask a question and pay by voucher, up to a limit")
     chat.add_argument("--gateway", required=True, help="the gateway's URL; found if it is local")
     chat.add_argument("--limit", type=_usd6, required=True, help="spending limit, in dollars")
-    chat.add_argument("--model", help="default: the first that the gateway lists")
+    chat.add_argument("--model", help="default: the first chat model that the gateway lists")
     chat.add_argument("--max-tokens", type=int, default=256, help="longest answer; default: 256")
     chat.add_argument("prompt", help="the question")
     session = commands.add_parser("session", help="create a session key and print it as an API key")

@@ -33,7 +33,7 @@ def ask(http: httpx.Client, prompt: str, *, model: str | None, max_tokens: int |
     """Ask a question through a paying client whose base URL is the gateway.
 
     Args:
-        model: By default, the first model that the gateway lists.
+        model: By default, the first chat model that the gateway lists.
         max_tokens: By default, the gateway's own limit.
 
     Raises:
@@ -82,13 +82,29 @@ def stream(
 def chat_request(
     http: httpx.Client, prompt: str, model: str | None, max_tokens: int | None
 ) -> dict[str, Any]:
-    """Build a chat request's body. Without `model`, ask the gateway for its first model. Raises
-    GatewayUnavailable or httpx.TransportError."""
+    """Build a chat request's body. Without `model`, ask the gateway for its first chat model.
+    Raises GatewayUnavailable or httpx.TransportError."""
     body = {
-        "model": model or _first_model(http),
+        "model": model or listed_models(http)[0],
         "messages": [{"role": "user", "content": prompt}],
     }
     return body if max_tokens is None else body | {"max_tokens": max_tokens}
+
+
+def listed_models(http: httpx.Client) -> list[str]:
+    """Fetch the names of the gateway's models, chat models first. Raises GatewayUnavailable, also
+    if there are none, or httpx.TransportError."""
+    answer = http.get("/v1/models")
+    _require_success(answer)
+    models = _of(answer, lambda data: sorted(data["data"], key=is_chat_model, reverse=True))
+    if not models:
+        raise GatewayUnavailable(answer.url.host, "it lists no model", has_answered=True)
+    return [str(model.get("id")) for model in models]
+
+
+def is_chat_model(model: Mapping[str, Any]) -> bool:
+    """Whether an entry of `/v1/models` can answer questions. A model of unknown kind may."""
+    return model.get("kind") in ("chat", None)
 
 
 def message_of(answer: httpx.Response) -> str:
@@ -120,10 +136,6 @@ def _require_success(answer: httpx.Response) -> None:
         raise GatewayUnavailable(answer.url.host, message_of(answer), has_answered=True)
 
 
-def _first_model(http: httpx.Client) -> str:
-    return str(_of(http.get("/v1/models"), lambda data: data["data"][0]["id"]))
-
-
 def _text_of(event: str, host: str) -> str:
     if event == "[DONE]":
         return ""
@@ -141,7 +153,7 @@ def _text_of(event: str, host: str) -> str:
 def _of(answer: httpx.Response, read: Callable[[Any], Any]) -> Any:
     try:
         return read(answer.json())
-    except (ValueError, KeyError, IndexError, TypeError):
+    except (ValueError, KeyError, IndexError, TypeError, AttributeError):
         raise GatewayUnavailable(
             answer.url.host, f"{answer.url.path} returned {answer.text[:80]!r}"
         ) from None

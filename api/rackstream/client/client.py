@@ -31,6 +31,7 @@ from rackstream.client.chat import (
     ask,
     chat_request,
     get_json,
+    listed_models,
     message_of,
     stream,
 )
@@ -91,7 +92,7 @@ class Client:
         url: The gateway's URL, with or without `/v1`.
         api_key: An API key, `rk_…`.
         limit_usd: The most that this client may spend, in dollars; a text, an integer or a Decimal.
-        model: By default, the first model that the gateway lists.
+        model: By default, the first chat model that the gateway lists.
         timeout_s: The time to wait for an answer, in seconds.
 
     Raises:
@@ -306,10 +307,19 @@ def _base_url(text: str) -> str:
 
 
 def offered_terms(http: httpx.Client, model: str | None = None) -> Terms:
-    """Get the gateway's terms by sending a small request without payment."""
+    """Get the gateway's terms by sending a small request without payment. All models have the same
+    terms, so the others are tried if this one is unavailable."""
+
+    def ask_unpaid(name: str | None) -> httpx.Response:
+        return http.post(CHAT_PATH, json=chat_request(http, "?", name, 1))
+
     host = http.base_url.host
     try:
-        answer = http.post(CHAT_PATH, json=chat_request(http, "?", model, 1))
+        answer = ask_unpaid(model)
+        if answer.status_code == httpx.codes.SERVICE_UNAVAILABLE:
+            others = map(ask_unpaid, listed_models(http))
+            with_offers = (other for other in others if PAYMENT_REQUIRED_HEADER in other.headers)
+            answer = next(with_offers, answer)
     except httpx.TransportError as error:
         raise GatewayUnavailable(host, reason_of(error)) from None
     offers = answer.headers.get(PAYMENT_REQUIRED_HEADER)

@@ -45,7 +45,7 @@ async def rejection(request: Request, error: Exception) -> Response:
         return Response(error.body, status_code=error.status, media_type="application/json")
     if isinstance(error, PaymentNeeded):
         required = error.required.to_json()
-        model = next(iter(request.app.state.gateway.fleet.models), "any")
+        model = request.app.state.gateway.model_info.example_model(Endpoint(path))
         required["extensions"] = required.get("extensions", {}) | bazaar(Endpoint(path), model)
         headers = {PAYMENT_REQUIRED_HEADER: encode_header(required)}
     elif isinstance(error, PaymentUnsettled):

@@ -20,7 +20,7 @@ from mcp.server.mcpserver.exceptions import ToolError
 from mcp.types import ToolAnnotations
 from pydantic import Field
 
-from rackstream.client.chat import Answered
+from rackstream.client.chat import Answered, is_chat_model
 from rackstream.client.client import Client
 from rackstream.domain.payments.receipts import Receipt
 from rackstream.domain.revenue.payment_trace import PLACES, Place
@@ -141,11 +141,12 @@ class InferenceTools:
             f"{model['id']!r}: {_dollars(cluster['inputPrice'])} input,"
             f" {_dollars(cluster['outputPrice'])} output per million tokens,"
             f" at cluster {int(cluster['clusterId'])}"
-            for model in self._models()
+            for model in filter(is_chat_model, self._models())
             for cluster in model["clusters"]
-            if cluster["isLive"]
+            if cluster["isLive"] and cluster.get("isHealthy", True) and not cluster.get("isLeased")
         ]
-        return "\n".join(lines) or "No model can be asked at the moment."
+        # The gateway lists a cluster once for each of its servers.
+        return "\n".join(dict.fromkeys(lines)) or "No model can be asked at the moment."
 
     def list_clusters(self) -> str:
         """List the GPU clusters that serve the models, with their operators and price ranges. A
@@ -165,7 +166,7 @@ class InferenceTools:
                     f" {quote['operator']!r}): {model['id']!r}, {', '.join(limits)} per million"
                     " tokens"
                 )
-        return "\n".join(sorted(lines)) or "This gateway has no clusters."
+        return "\n".join(sorted(set(lines))) or "This gateway has no clusters."
 
     def get_spending(self) -> str:
         """Show the balance, what was spent in this session, and the receipts of the answers."""

@@ -23,8 +23,8 @@ class McpSettings(ServiceEnvironment):
     """The most dollars that the assistant may spend in total. A restart resets the total."""
 
     model: str | None = None
-    """The model to use if the assistant names none. Default: the first model that the gateway
-    lists."""
+    """The model to use if the assistant names none. Default: the first chat model that the
+    gateway lists."""
 
     timeout_s: float = Field(300.0, gt=0, le=3_600)
     """Timeout for an answer, in seconds."""

@@ -48,6 +48,7 @@ class GatewayDouble:
         says_how_much: Whether it names the amount that a voucher needs.
         lock: The lock that it requires first, as in an offer.
         locked: The locks that it got with a valid signature.
+        models: The entries of /v1/models. The model "down" has no working server.
         waits: Whether it answers nothing until the client leaves; `has_left` is then set.
     """
 
@@ -70,6 +71,8 @@ class GatewayDouble:
     calls: list[tuple[str, int]] = field(default_factory=list)
     headers: list[dict[str, str]] = field(default_factory=list)
     channel_status: int = 200
+    models: list[dict[str, Any]] = field(default_factory=lambda: [{"id": "m", "object": "model"}])
+    asked_models: list[str] = field(default_factory=list)
     waits: bool = False
     has_left: threading.Event = field(default_factory=threading.Event)
 
@@ -93,7 +96,7 @@ class GatewayDouble:
 
     async def _models(self, request: Request) -> Response:
         self._note(request, 200)
-        return JSONResponse({"object": "list", "data": [{"id": "m", "object": "model"}]})
+        return JSONResponse({"object": "list", "data": self.models})
 
     async def _channel(self, request: Request) -> Response:
         self._note(request, self.channel_status)
@@ -124,6 +127,9 @@ class GatewayDouble:
         price = body.get("max_tokens") or self.price_usd6
         if body["model"] == "unknown":
             return JSONResponse({"detail": "no cluster here serves 'unknown'"}, 404)
+        if body["model"] == "down":
+            return JSONResponse({"detail": "no server for 'down' is available now"}, 503)
+        self.asked_models.append(body["model"])
         is_new = self._take(request)
         due = self.spent_usd6 + self.held_usd6 + price
         if self.refuses or not is_new or due > self.promised_usd6 or not self._is_locked():

@@ -46,6 +46,29 @@ def test_ask__url_and_key_alone__is_answered_and_paid(url, gateway_double):
     assert gateway_double.statuses == [402, 200, 200]
 
 
+def test_ask__embedding_model_listed_first__asks_the_chat_model(url, gateway_double):
+    gateway_double.models = [{"id": "mini", "kind": "embedding"}, {"id": "m", "kind": "chat"}]
+    with Client(url, API_KEY, limit_usd=1) as client:
+        client.ask("?")
+    assert gateway_double.asked_models[-1] == "m"
+
+
+@pytest.mark.parametrize("default", [None, "down"])
+def test_ask__default_model_is_down__another_still_answers(url, gateway_double, default):
+    gateway_double.models = [{"id": "down"}, {"id": "m"}]
+    with Client(url, API_KEY, limit_usd=1, model=default) as client:
+        assert client.ask("?", model="m").text == "paid 500"
+
+
+def test_ask__every_model_is_down__gives_the_gateway_s_reason(url, gateway_double):
+    gateway_double.models = [{"id": "down"}]
+    with (
+        Client(url, API_KEY, limit_usd=1) as client,
+        pytest.raises(GatewayUnavailable, match="no server for 'down'"),
+    ):
+        client.ask("?")
+
+
 def test_ask__earlier_spending__is_not_counted(url, gateway_double):
     """The double charges 500 per request."""
     with Client(url, API_KEY, limit_usd=1) as first:

@@ -49,7 +49,9 @@ class GatewayDouble:
         self.membership = None
         self.fleet = fleet(served_model("here"), served_model("there", model="meta-llama/Llama-3"))
         self.metrics = Metrics()
-        self.model_info = SimpleNamespace(weights=lambda _: None, report=lambda _: None)
+        self.model_info = SimpleNamespace(
+            weights=lambda _: None, report=lambda _: None, example_model=lambda _: "m"
+        )
         self.serving = SimpleNamespace(choices=self._fail, reads_images=lambda _: False)
         self.payment_methods = SimpleNamespace(request_name=lambda *_: None)
 

@@ -17,6 +17,7 @@ from aiohttp import web
 from aiohttp.test_utils import TestServer
 
 from rackstream.domain.payments.prices import Price, Quote, SignedQuote
+from rackstream.fleet.model_servers import Kind
 from rackstream.gateway.inference import model_info
 from rackstream.gateway.inference.fleet import Fleet, ServedModel
 from rackstream.gateway.inference.model_info import ModelInfo
@@ -285,3 +286,18 @@ async def test_count_input__request_with_a_suffix__is_unknown(prompt):
     async with refreshed_model_info(VLLM) as (info, served, _):
         asked = request(Endpoint.COMPLETIONS, prompt=prompt, suffix="long " * 1_000)
         assert await info.count_input(served, asked) is None
+
+
+@pytest.mark.parametrize(
+    ("endpoint", "model"),
+    [(Endpoint.CHAT, "chat"), (Endpoint.EMBEDDINGS, "embedding"), (Endpoint.RERANK, "down")],
+)
+def test_example_model__mixed_fleet__is_a_working_one_of_the_right_kind(endpoint, model):
+    """No model reranks, so that endpoint gets the first model."""
+    kinds = {"down": Kind.CHAT, "embedding": Kind.EMBEDDING, "chat": Kind.CHAT}
+    models = {name: [Mock(upstream_model=name, problem=None)] for name in kinds}
+    models["down"][0].upstream.takes_requests = False
+    info = ModelInfo(Mock(models=models), Mock())
+    info.kind = lambda served: kinds[served.upstream_model]
+
+    assert info.example_model(endpoint) == model

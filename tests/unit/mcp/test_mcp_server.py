@@ -88,6 +88,21 @@ async def test_ask_model__long_and_then_cancelled__reports_progress_and_stops_th
             assert await asyncio.to_thread(gateway_double.has_left.wait, 30)
 
 
+async def test_list_models__mixed_fleet__lists_each_usable_price_once(url, gateway_double):
+    server = {"clusterId": 1, "inputPrice": 200_000, "outputPrice": 800_000, "isLive": True}
+    unusable = [
+        server | {"clusterId": 2, "isHealthy": False},
+        server | {"clusterId": 3, "isLeased": True},
+    ]
+    gateway_double.models = [
+        {"id": "mini", "kind": "embedding", "clusters": [server]},
+        {"id": "m", "kind": "chat", "clusters": [server, server, *unusable]},
+    ]
+    with Client(url, API_KEY, limit_usd=1) as client:
+        _, text = await call_tool(client, "list_models")
+    assert text == "'m': $0.20 input, $0.80 output per million tokens, at cluster 1"
+
+
 async def test_get_spending__key_also_used_elsewhere__tells_the_amounts_apart(url, gateway_double):
     """The gateway charges $0.0005 per request."""
     with Client(url, API_KEY, limit_usd=1) as client:

@@ -7,7 +7,7 @@ accept `info`. The prices in the response are those of the example request.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from typing import Any, Final
 
 from pydantic_core import to_json
@@ -31,16 +31,14 @@ def example_request(endpoint: Endpoint, model: str) -> dict[str, Any]:
     return {"model": model, **_QUESTIONS[endpoint]}
 
 
-def question_of_directory(
-    headers: Mapping[str, str], endpoint: Endpoint, models: Iterable[str]
-) -> bytes:
+def question_of_directory(headers: Mapping[str, str], endpoint: Endpoint, model: str) -> bytes:
     """Return an example body to replace the empty one that x402 directories send.
 
     If the request has a payment or API key, the body stays empty, so nobody pays for the example.
     """
     if any(name in headers for name in _PAYMENTS):
         return b""
-    return to_json(example_request(endpoint, next(iter(models), "any")))
+    return to_json(example_request(endpoint, model))
 
 
 def bazaar(endpoint: Endpoint, model: str) -> dict[str, Any]:

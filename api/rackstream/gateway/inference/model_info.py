@@ -58,6 +58,9 @@ _RETRY_SECONDS: Final = 30.0
 
 _NO_ENDPOINT: Final = frozenset({404, 405, 501})
 
+_KINDS: Final = {Endpoint.EMBEDDINGS: Kind.EMBEDDING, Endpoint.RERANK: Kind.RERANK}
+"""The kind of model that an endpoint needs, unless it needs a chat model."""
+
 _MAX_COUNTS: Final = 4_096
 
 _Key: TypeAlias = tuple[str, str]
@@ -125,6 +128,17 @@ class ModelInfo:
     def kind(self, served: ServedModel) -> Kind | None:
         report = self._known.get(_key(served))
         return None if report is None else report.kind
+
+    def example_model(self, endpoint: Endpoint) -> str:
+        """Choose a model for an endpoint's example request: the first that can serve it now, or
+        else the first of all."""
+        kind = _KINDS.get(endpoint, Kind.CHAT)
+        for name, served_models in self._fleet.models.items():
+            for served in served_models:
+                is_working = served.upstream.takes_requests and not served.problem
+                if is_working and self.kind(served) is kind:
+                    return name
+        return next(iter(self._fleet.models), "any")
 
     def reads_images(self, served: ServedModel) -> bool:
         """Whether the model reads images, according to the operator or else to its server."""
