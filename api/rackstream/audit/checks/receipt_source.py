@@ -22,6 +22,7 @@ from typing import Any, Final
 import httpx
 
 from rackstream.audit.checks.charges import KeyChannel, KnownReceipt
+from rackstream.audit.checks.download_errors import describe_failure
 from rackstream.body_limit import BULK_MAX_BYTES
 from rackstream.config_files import read_json
 from rackstream.domain.payments.gateway_account import ACCOUNT_PATHS, account_in
@@ -98,7 +99,8 @@ class ReceiptSource:
         try:
             response = await self._get(url)
         except httpx.HTTPError as error:
-            raise NotFound(f"{host_of(url)}: {reason_of(error)}", value=host_of(url)) from error
+            host = host_of(url)
+            raise NotFound(f"{host}: {describe_failure(error)}", value=host) from error
         return parse_json(response.content, "answer")
 
     async def _get(self, url: str) -> httpx.Response:

@@ -24,6 +24,7 @@ from typing import Any, Final, TypeVar
 import httpx
 
 from rackstream.archive.files import Archive, gpus_name, proposal_name
+from rackstream.audit.checks.download_errors import describe_failure
 from rackstream.body_limit import BULK_MAX_BYTES
 from rackstream.domain.signing.codec import parse_digest, parse_json, parse_list, parse_uint, to_hex
 from rackstream.domain.telemetry.manifest_pages import parse_whole
@@ -195,7 +196,7 @@ class SampleSource:
                 refusals.append(self._silent[url])
                 continue
             except httpx.HTTPError as error:
-                refusals.append(f"{host_of(url)}: {reason_of(error)}")
+                refusals.append(f"{host_of(url)}: {describe_failure(error)}")
                 continue
             fault = await fault_of(response.content)
             if fault:

@@ -1,0 +1,33 @@
+"""SampleSource: downloads from reporters."""
+
+from __future__ import annotations
+
+import httpx
+import pytest
+
+from rackstream.audit.checks.sample_source import SampleSource
+from rackstream.errors import NotFound
+from rackstream.types import Digest
+
+DAMAGED = "the archive's file a.parquet is damaged: it is missing"
+
+
+@pytest.mark.parametrize(
+    ("body", "cause"),
+    [
+        ({"json": {"detail": DAMAGED}}, f": {DAMAGED}"),
+        ({"json": {"detail": "see https://s3.invalid/secret"}}, ": see https://s3.invalid"),
+        ({"json": {"detail": "a\x1b[2J"}}, ": a\N{REPLACEMENT CHARACTER}[2J"),
+        ({"json": ["detail"]}, ""),
+        ({"text": "<html>Service unavailable</html>"}, ""),
+    ],
+)
+async def test_hours__reporter_fails__shows_its_cause_safely(body, cause):
+    transport = httpx.MockTransport(lambda _: httpx.Response(503, **body))
+    source = SampleSource(None, ["http://reporter.invalid"], httpx.AsyncClient(transport=transport))
+    root = Digest(bytes(32))
+
+    with pytest.raises(NotFound) as raised:
+        await source.hours(root, lambda _: root)
+
+    assert raised.value.message.endswith(f"HTTP 503{cause}")
