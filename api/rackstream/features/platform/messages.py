@@ -7,19 +7,27 @@ from typing import Any, Final
 
 from rackstream.chain import roles
 from rackstream.chain.explain import Reverts
+from rackstream.errors import ContractReverted
 
 _STATUS: Final = "rackstream platform status"
+
+_BLACKLISTED: Final = "account is blacklisted"
 
 _STABLECOIN: Final = {
     "transfer amount exceeds balance": "The paying account does not have enough stablecoin.",
     "transfer amount exceeds allowance": "The paying account has not approved this amount.",
-    "account is blacklisted": "The stablecoin’s issuer has blocked the payer or the recipient.",
+    _BLACKLISTED: "The stablecoin’s issuer has blocked the payer or the recipient.",
     "Pausable: paused": "The stablecoin’s issuer has paused all payments.",
     "mint amount exceeds minterAllowance": (
         "This account may not mint these test dollars. Ask the platform’s deployer for them."
     ),
 }
 """Our message for each of USDC's revert reasons, keyed by a part of the reason."""
+
+
+def is_blacklisting(revert: ContractReverted) -> bool:
+    """Whether the stablecoin rejected a transfer because its payer or recipient is blacklisted."""
+    return _BLACKLISTED in str(revert.arguments.get("reason"))
 
 
 def _reason(fields: Mapping[str, Any]) -> str:

@@ -169,6 +169,18 @@ def test_claim__old_spelling_with_one_cluster__pays_only_that(terminal, stream_i
     assert result.stdout == f"cluster 1: $8.999999 paid to {holder.address}\n"
 
 
+def test_claim__holder_is_blacklisted__advises_another_payee(
+    terminal, recorded_scenario, stream_income, holder
+):
+    stream_income()
+    recorded_scenario.system.stablecoin.blacklist(holder, sender=recorded_scenario.deployer)
+
+    result = terminal.run("income claim", holder)
+
+    assert result.exit_code == 1
+    assert " ".join(result.stderr.split()).endswith("call the share’s setPayee.")
+
+
 def test_claim__one_cluster_cannot_pay__fails_after_the_others_paid(
     terminal, recorded_scenario, shares, stream_income, holder, issuer, transfer_agent
 ):

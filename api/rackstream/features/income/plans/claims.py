@@ -23,6 +23,7 @@ from rackstream.errors import (
     UnknownCluster,
 )
 from rackstream.features.income.messages import NOTHING_TO_CLAIM
+from rackstream.features.platform.messages import is_blacklisting
 from rackstream.features.shares.lost_payees import warn_if_lost
 from rackstream.formatting import CENT, dollars, exact_dollars, price, short
 from rackstream.types import Address, ClusterId
@@ -39,6 +40,10 @@ _PARALLEL_CLAIMS: Final = 4
 _PARALLEL_CALLS: Final = 256
 _NOTHING: Final = "ClusterShare_NothingToClaim"
 _BLOCKED: Final = "The stablecoin’s issuer has blocked the address that would be paid."
+_SET_PAYEE: Final = (
+    "If the recipient is blocked, the holder can set another payee for each cluster: use “Pay to"
+    " another address” on the portfolio’s web page, or call the share’s setPayee."
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -267,10 +272,13 @@ def _paid(verb: str, amounts: Mapping[ClusterId, int], payees: Collection[Addres
 
 
 def cannot_pay(refusals: Mapping[ClusterId, ContractReverted]) -> str:
-    return " ".join(
+    sentences = [
         f"Cluster {cluster_id} cannot pay now. {explain(refusal).sentence}"
         for cluster_id, refusal in refusals.items()
-    )
+    ]
+    if any(map(is_blacklisting, refusals.values())):
+        sentences.append(_SET_PAYEE)
+    return " ".join(sentences)
 
 
 def _recovered(successor: Address) -> str:
