@@ -6,7 +6,7 @@
 
 Exit status: 0 stopped by a signal, 1 failed, 2 invalid settings.
 
-`rackstream keeper check` lists problems that would prevent a start, and exits with 1 if any exist.
+`rackstream keeper check` lists problems that stop it from working, and exits with 1 if any exist.
 """
 
 from __future__ import annotations
@@ -16,6 +16,8 @@ import sys
 from collections.abc import AsyncIterator
 from functools import partial
 
+import httpx
+
 from rackstream.chain import deployments
 from rackstream.chain.platform import Platform
 from rackstream.keeper.app import create_app
@@ -23,7 +25,7 @@ from rackstream.keeper.keeper import Keeper
 from rackstream.keeper.planned_gas import planned_day
 from rackstream.limited_http import AsyncLimitedClient
 from rackstream.service.preflight import chain, host
-from rackstream.service.preflight.findings import Finding, report, run_steps
+from rackstream.service.preflight.findings import Finding, bad, good, report, run_steps, unchecked
 from rackstream.service.web import request_log
 from rackstream.service.web.server import listen, serve
 from rackstream.service_command import clock_of, exit_status, load_settings, service_parser
@@ -49,6 +51,8 @@ async def _examine(settings: KeeperSettings) -> AsyncIterator[Finding]:
     async with AsyncLimitedClient() as http:
         is_running, port = await host.port(http, settings, account, "keeper")
         yield port
+        if is_running:
+            yield await check_budget(http, f"http://{host.address_of(settings)}")
         plan = partial(planned_day, Platform(client, deployment).registry, settings.interval_s)
         contract = deployment.contracts["Waterfall"]
         for findings in (
@@ -60,6 +64,21 @@ async def _examine(settings: KeeperSettings) -> AsyncIterator[Finding]:
             async for finding in findings:
                 yield finding
     await client.close()
+
+
+async def check_budget(http: httpx.AsyncClient, url: str) -> Finding:
+    """Ask the running keeper at `url` whether its daily gas budget is used up."""
+    try:
+        is_used_up = (await http.get(f"{url}/readyz")).json()["isOverBudget"]
+    except (httpx.HTTPError, ValueError, KeyError):
+        return unchecked("budget", "the running keeper does not report it")
+    if is_used_up:
+        return bad(
+            "budget",
+            "the gas budget for 24 hours is used up, so the keeper sends nothing: wait, or raise"
+            " RACKSTREAM_KEEPER_DAY_GWEI and restart the keeper",
+        )
+    return good("budget", "the gas budget for 24 hours is not used up")
 
 
 def _serve(settings: KeeperSettings) -> int:

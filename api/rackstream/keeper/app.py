@@ -39,7 +39,7 @@ operations.get("/livez", summary="Liveness")(get_livez)
 async def get_readyz(request: Request) -> Response:
     """Returns 200 if the database, chain and disk work and the account can pay for gas. Otherwise
     returns 503 with the reasons. `warnings` lists problems with loans, consents and leases, which
-    do not stop the keeper."""
+    do not stop the keeper. `isOverBudget` is true while the daily gas budget is used up."""
     keeper: Keeper = request.app.state.keeper
     failures = await keeper.failures()
     return JSONResponse(
@@ -48,6 +48,7 @@ async def get_readyz(request: Request) -> Response:
             "keeper": keeper.address,
             "failures": failures,
             "warnings": keeper.warnings,
+            "isOverBudget": keeper.is_over_budget,
         },
         status_code=503 if failures else 200,
     )

@@ -152,6 +152,11 @@ class Keeper:
         found = (warning for finder in self._finders for warning in finder.warnings)
         return (*self._deadline_warnings, *found)
 
+    @property
+    def is_over_budget(self) -> bool:
+        """Whether the fees of the last 24 hours had reached the budget in the last round."""
+        return self._is_over_budget
+
     async def _start(self) -> None:
         deployment = self._platform.deployment
         await self._runtime.open()

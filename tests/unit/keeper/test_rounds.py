@@ -2,6 +2,7 @@
 
 import re
 
+import httpx
 import pytest
 from ape import chain
 
@@ -12,6 +13,9 @@ from rackstream.chain.views import Fees
 from rackstream.domain.signing.signatures import Signer
 from rackstream.features.offerings.contract import OfferingState
 from rackstream.keeper import keeper as keeping
+from rackstream.keeper.__main__ import check_budget
+from rackstream.keeper.app import create_app
+from rackstream.service.preflight.findings import Verdict
 from rackstream.service.transactions.sender import Sender
 from rackstream.settings import KeeperSettings
 from tests.support.contracts.raising import DAY, HARD_CAP, PRICE, offer_shares
@@ -103,6 +107,21 @@ async def test_work__budget_cannot_finish_an_allotment__warns_at_once_of_a_budge
     assert sold_out.offering.stateOf(1) == OfferingState.SOLD
     assert recorded_scenario.system.waterfall.state(cluster_id).undistributed == 0
     assert keeper_service.warnings == ()
+
+
+async def test_check__budget_is_used_up__reports_a_problem(keeper_service, create_earning_cluster):
+    create_earning_cluster()
+    keeper_service._settings = SETTINGS.model_copy(update={"day_gwei": 1})
+    await keeping.poll_each(keeper_service._finders)
+    transport = httpx.ASGITransport(create_app(keeper_service))
+
+    async with httpx.AsyncClient(transport=transport) as http:
+        assert (await check_budget(http, "http://keeper")).verdict is Verdict.GOOD
+        await poll(keeper_service, times=2)
+        finding = await check_budget(http, "http://keeper")
+
+    assert finding.verdict is Verdict.BAD
+    assert "RACKSTREAM_KEEPER_DAY_GWEI" in finding.text
 
 
 async def test_work__three_times_the_clusters__at_most_three_times_the_requests(

@@ -37,16 +37,21 @@ async def running_account(http: httpx.AsyncClient, url: str, service: str) -> Ad
     return Address(account) if isinstance(account, str) else None
 
 
+def address_of(settings: ServiceSettings) -> str:
+    """Return the host and port that a service listens on, as they appear in a URL."""
+    host = settings.host
+    return f"[{host}]:{settings.port}" if ":" in host else f"{host}:{settings.port}"
+
+
 async def port(
     http: httpx.AsyncClient, settings: ServiceSettings, account: Address, service: str
 ) -> tuple[bool, Finding]:
     """Check that the port is free. Also return whether this same service is already running on
     it."""
-    host = settings.host
     number = settings.port
-    address = f"[{host}]:{number}" if ":" in host else f"{host}:{number}"
+    address = address_of(settings)
     try:
-        listen(host, number).close()
+        listen(settings.host, number).close()
     except PortTaken as error:
         if await running_account(http, f"http://{address}", service) == account:
             return True, noted("port", f"this {service} is running at {address}")
