@@ -6,7 +6,7 @@
 
 Exit status: 0 stopped by a signal, 1 failed, 2 invalid settings.
 
-`rackstream keeper check` lists problems that stop it from working, and exits with 1 if any exist.
+`rackstream keeper check` lists problems that would prevent a start, and exits with 1 if any exist.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from rackstream.keeper.keeper import Keeper
 from rackstream.keeper.planned_gas import planned_day
 from rackstream.limited_http import AsyncLimitedClient
 from rackstream.service.preflight import chain, host
-from rackstream.service.preflight.findings import Finding, bad, good, report, run_steps, unchecked
+from rackstream.service.preflight.findings import Finding, good, noted, report, run_steps, unchecked
 from rackstream.service.web import request_log
 from rackstream.service.web.server import listen, serve
 from rackstream.service_command import clock_of, exit_status, load_settings, service_parser
@@ -73,7 +73,7 @@ async def check_budget(http: httpx.AsyncClient, url: str) -> Finding:
     except (httpx.HTTPError, ValueError, KeyError):
         return unchecked("budget", "the running keeper does not report it")
     if is_used_up:
-        return bad(
+        return noted(
             "budget",
             "the gas budget for 24 hours is used up, so the keeper sends nothing: wait, or raise"
             " RACKSTREAM_KEEPER_DAY_GWEI and restart the keeper",

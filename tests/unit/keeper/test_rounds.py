@@ -109,7 +109,7 @@ async def test_work__budget_cannot_finish_an_allotment__warns_at_once_of_a_budge
     assert keeper_service.warnings == ()
 
 
-async def test_check__budget_is_used_up__reports_a_problem(keeper_service, create_earning_cluster):
+async def test_check__budget_is_used_up__says_so(keeper_service, create_earning_cluster):
     create_earning_cluster()
     keeper_service._settings = SETTINGS.model_copy(update={"day_gwei": 1})
     await keeping.poll_each(keeper_service._finders)
@@ -120,7 +120,7 @@ async def test_check__budget_is_used_up__reports_a_problem(keeper_service, creat
         await poll(keeper_service, times=2)
         finding = await check_budget(http, "http://keeper")
 
-    assert finding.verdict is Verdict.BAD
+    assert finding.verdict is Verdict.NOTED
     assert "RACKSTREAM_KEEPER_DAY_GWEI" in finding.text
 
 
