@@ -90,6 +90,16 @@ def test_update__deadline_nears_and_moves__reminds_each_time(check_at, webhook):
     assert messages_sent(replace(postponed, severity=ALERT), day=30 - 7) == 1
 
 
+def test_update__outage_has_lasted_a_week__sends_the_remedy_once(check_at, webhook):
+    outage = Notice(Kind.OUTAGE, WARNING, 1, "Down.", Action("See", "/", "cluster uptime"))
+    lasting = replace(outage, headline="GPUs down for 7 days", is_lasting=True)
+
+    for day, notice in {0: outage, 7: lasting, 8: lasting}.items():
+        check_at(day * DAY, alarm_of(notice, owner="0x", now=day * DAY))
+
+    assert webhook.titles == ["Cluster 1: GPUs are down", "Cluster 1: GPUs down for 7 days"]
+
+
 def test_deliver__one_destination_fails__retries_only_that_one(
     check_at, webhook, tmp_path, capfd, caplog
 ):

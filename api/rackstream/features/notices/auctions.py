@@ -108,7 +108,15 @@ def _running(
     since = sale.bids[-1].at
     action = _next_step(sale, now)
     return Notice(
-        Kind.AUCTION, ALERT, cluster.id, text, action, deadline=ends, since=since, key=sale.number
+        Kind.AUCTION,
+        ALERT,
+        cluster.id,
+        text,
+        action,
+        deadline=ends,
+        since=since,
+        key=sale.number,
+        is_next_step=bool(closing),
     )
 
 

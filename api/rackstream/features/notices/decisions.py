@@ -106,7 +106,14 @@ def _warn_stage(course: Course, loans: Collection[Address]) -> Notice:
     action = _see(course, label, course.command if is_for_reader else None)
     text = f"{_subject(course)} {describe_course(course)}"
     return Notice(
-        kind, severity, course.cluster_id, text, action, deadline=course.deadline, key=key
+        kind,
+        severity,
+        course.cluster_id,
+        text,
+        action,
+        deadline=course.deadline,
+        key=key,
+        is_next_step=course.stage is Stage.READY,
     )
 
 

@@ -24,6 +24,7 @@ from tests.support.contracts.raising import DAY
 from tests.support.contracts.scenario import SHARE, USD, current_epoch, default_spec
 from tests.support.contracts.system import force_role, unfix_issuer
 from tests.support.features.owners import days_later, deployment, financed_cluster, get  # noqa: F401
+from tests.support.servers.inboxes import Webhook
 from tests.support.website.pages import visiting
 
 # ruff: noqa: F811
@@ -42,6 +43,19 @@ def notices(terminal):
         return {notice["kind"]: notice for notice in found}
 
     return read
+
+
+@pytest.fixture
+def new_messages(terminal, tmp_path):
+    """The texts that `watch` sends about a wallet since its last run."""
+    with Webhook() as webhook:
+
+        def read(wallet):
+            webhook.messages.clear()
+            terminal.ok(f"watch {wallet} --once --notify {webhook.url} --state {tmp_path}/sent")
+            return " ".join(message["message"] for message in webhook.messages)
+
+        yield read
 
 
 def test_notices__sound_cluster__are_none(notices, holder):
@@ -518,3 +532,49 @@ def test_notices__small_income_that_leaves_arrears__does_not_hide_a_late_loan(
     terminal.ok("income distribute 1", customer)
 
     assert notices(holder)["late-loan"]["weight"] == "warning"
+
+
+def test_watch__default_lasts__tells_a_smaller_lender_when_it_can_force_a_sale(
+    new_messages, financed_cluster, relayer, holder
+):
+    facility = financed_cluster.facility
+    facility.transfer(holder, facility.balanceOf(relayer) // 3, sender=relayer)
+    days_later(100)
+    assert "You cannot force a sale now" in new_messages(holder)
+
+    days_later(90)
+    assert "auction enforce 1" in new_messages(holder)
+    assert new_messages(holder) == ""
+
+
+def test_watch__bidding_ends__asks_to_close_the_auction(new_messages, terminal, relayer, customer):
+    days_later(100)
+    terminal.ok("auction enforce 1 --amount 0", relayer)
+    terminal.ok(f"dev mint --to {customer} --dollars 300000")
+    terminal.ok("auction bid 1 --amount 300000", customer)
+    assert "is being auctioned" in new_messages(relayer)
+
+    days_later(31)
+    assert "auction close 1" in new_messages(relayer)
+
+
+def test_watch__notice_period_ends__asks_to_complete_the_change(
+    new_messages, holder, financed_cluster, customer
+):
+    vehicle = financed_cluster.raised.vehicle
+    financed_cluster.raised.holders_answer(vehicle, vehicle.changeSponsor.encode_input(customer))
+    assert "as sponsor" in new_messages(holder)
+
+    days_later(15)
+    assert "vote complete 1" in new_messages(holder)
+
+
+def test_watch__loan_is_repaid_while_payments_wait__tells_the_lender(
+    new_messages, terminal, relayer, customer
+):
+    terminal.ok(f"dev mint --to {customer} --dollars 110000")
+    terminal.ok("loan repay 1 --amount 1000", customer)
+    assert "waits for you" in new_messages(relayer)
+
+    terminal.ok("loan repay 1 --amount 109000", customer)
+    assert "earns no more interest" in new_messages(relayer)
