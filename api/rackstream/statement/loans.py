@@ -43,6 +43,12 @@ class LoanPayouts:
         lendings = await self._lendings_of(wallet)
         return [self._payouts(loan, lending, period) for loan, lending in lendings]
 
+    async def clusters_of(self, wallets: Collection[Address]) -> set[ClusterId]:
+        """Find the clusters whose loans any of these wallets has ever held."""
+        return {
+            loan.cluster_id for wallet in wallets for loan, _ in await self._lendings_of(wallet)
+        }
+
     async def transfers(
         self, wallets: Collection[Address], own: OwnWallets, period: Period
     ) -> list[Transfer]:

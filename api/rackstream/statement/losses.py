@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
+
 from rackstream.chain.views import Block
 from rackstream.features.clusters.reader.blocks import BlockReader
 from rackstream.features.income.reader import newest_block
@@ -20,13 +22,15 @@ class LossReader:
         self._to = to
         self._period = period
 
-    async def of(self, holder: Address) -> list[Loss]:
-        """The amounts fall if more money arrives later."""
+    async def of(self, holder: Address, lent_to: Collection[ClusterId]) -> list[Loss]:
+        """The amounts fall if more money arrives later. `lent_to` are the clusters whose loans the
+        holder has held, even by transfer."""
         accounts = self._portfolios.accounts
         period = self._period
         share_loans = await accounts.share_loans.book(self._to)
         invested = {entry.cluster_id for entry in await accounts.entries(self._to, holder)}
         invested |= {loan.cluster_id for loan in share_loans.parties.of(holder)}
+        invested.update(lent_to)
         retired_at = {
             cluster_id: time
             for cluster_id in invested

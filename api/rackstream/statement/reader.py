@@ -156,10 +156,11 @@ class PeriodBooks(EventReader):
             for entry in await self._accounts.entries(to, wallet)
             if wallet in own(entry.cluster_id)
         ]
+        lent_to = await self.lent.clusters_of(lending)
         losses = [
             loss
             for wallet in sorted(wallets)
-            for loss in await self._losses.of(wallet)
+            for loss in await self._losses.of(wallet, lent_to)
             if wallet in own(loss.cluster_id)
         ]
         if not shares and not loans and not entries:

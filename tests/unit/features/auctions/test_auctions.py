@@ -15,6 +15,7 @@ from tests.support.features.keeper import task_context
 from tests.support.features.owners import days_later, deployment, financed_cluster, get, run_keeper  # noqa: F401
 from tests.support.website.pages import text_of
 from tests.support.website.server import EXAMPLES, shape_of
+from tests.unit.statement.test_loans import statements_of
 
 # ruff: noqa: F811
 
@@ -203,6 +204,28 @@ def test_sold_cluster__node_omits_an_event__names_the_cause(
 
     with omitting(event):
         assert "try another node" in terminal.refused("auction withdraw 1", holder)
+
+
+def test_statement__loan_came_by_transfer_and_stays_unpaid__shows_the_loss(
+    terminal, auctioned_cluster, recorded_scenario, deployment, relayer, customer
+):
+    """`customer` gets a quarter of the $100,000 loan, and has never paid for anything. The fourth
+    auction's floor is below the debt."""
+    recorded_scenario.attest(customer)
+    loan = auctioned_cluster.facility
+    loan.transfer(customer, 25_000 * USD, sender=relayer)
+    recorded_scenario.give_usd(relayer, 95_000 * USD)
+    for amount in (0, 0, 95_000):
+        days_later(31)
+        terminal.ok("auction close 1")
+        terminal.ok(f"auction enforce 1 --amount {amount}", relayer)
+    days_later(31)
+    terminal.ok("auction close 1")
+
+    years = asyncio.run(statements_of(deployment, customer))
+
+    lost_usd6 = sum(loss.amount_usd6 for year in years for loss in year.losses)
+    assert 0 < lost_usd6 == pytest.approx(loan.loan().principalUsd6 / 4, abs=1)
 
 
 def test_close__cluster_has_a_reserve__says_when_it_is_paid_out(
