@@ -175,6 +175,7 @@ async def get_loan_quote(
     loan = dict(enumerate(found.loans if found else (), start=1)).get(number)
     if loan is None or not loan.lendable_usd6:
         raise TransactionRefused("This loan is not accepting deposits now.", value=rank)
+    usd6 = min(usd6, loan.lendable_usd6)
     back = cents(back_usd6(loan, usd6))
     return wallet_answer(text=f"For {cents(usd6)}, you get about {back} if it is repaid.")
 

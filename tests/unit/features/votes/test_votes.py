@@ -1,6 +1,7 @@
 """`rackstream vote`, its keeper tasks and its routes."""
 
 import io
+import re
 
 import pytest
 from ape import chain
@@ -397,8 +398,18 @@ def test_refinance__holders_agree__new_lenders_repay_the_old_loan(
     debt = financed_cluster.facility.debtUsd6()
     recorded_scenario.give_usd(holder, debt + 100 * USD)
     assert "Warning: loan 1 is still owed $" in terminal.ok("loan view 1")
-    terminal.ok(f"loan fund 1 --loan 2 --amount {debt // USD + 100}", holder)
+    quote = f"/portfolio/{holder}/loan-quote?clusters=1&rank=2&dollars={debt // USD + 100}"
+    (quoted,) = get(quote)
+    lending = terminal.run(f"loan fund 1 --loan 2 --amount {debt // USD + 100}", holder)
 
+    # Only the debt is lent, so only the debt earns interest.
+    assert lending.exit_code == 0
+    assert "is still owed" not in lending.stderr
+    (loan,) = terminal.json("loan view 1")["loans"][1:]
+    scheduled = sum(int(part["amountUsd6"]) for part in loan["schedule"]) / USD
+    for text in (lending.stderr, quoted.json()["text"]):
+        promised = re.search(r"(?:if repaid:|you get about) \$([\d,.]+)", text)[1]
+        assert float(promised.replace(",", "")) == pytest.approx(scheduled, abs=1)
     assert "Warning" not in terminal.ok("loan view 1")
     assert financed_cluster.facility.debtUsd6() == 0
     assert financed_cluster.raised.vehicle.leadAgent()[0] == holder
