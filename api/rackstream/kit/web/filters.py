@@ -96,6 +96,11 @@ def day(second: int) -> str:
     return date_of(_utc(second))
 
 
+def last_day(deadline: int) -> str:
+    """Format the last day before a deadline. A deadline at midnight belongs to the day before."""
+    return day(deadline - 1)
+
+
 def short_day(second: int) -> str:
     """Format a day without its year."""
     return f"{_utc(second).day} {_utc(second):%b}"
@@ -177,6 +182,7 @@ FILTERS = {
     "short": short,
     "hex": bytes.hex,
     "day": day,
+    "last_day": last_day,
     "short_day": short_day,
     "date": date_of,
     "clock": clock,

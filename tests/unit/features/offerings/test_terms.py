@@ -1,6 +1,8 @@
 """A subscriber sees the same terms everywhere, and only the prospectus that is on chain."""
 
 import asyncio
+import re
+from datetime import date, timedelta
 from hashlib import sha256
 
 import pytest
@@ -53,6 +55,9 @@ async def test_terms__page_rest_and_commands__are_one_list(record, terminal, sce
     assert "Shares are locked" in page
     assert "Shares are locked" not in first_page, "the list only counts ordinary risks"
     assert "cannot sell before 1 Jan 2031" in page
+    # Withdrawals end at midnight, so the last day for them is the day before.
+    (day,) = re.findall(r"withdraw until (\S+) 00:00", texts["Closing"])
+    assert f"Withdraw until {filters.date_of(date.fromisoformat(day) - timedelta(1))}" in page
     assert "The supplier gets 50 % in advance, which can be lost." in page
 
 
