@@ -74,6 +74,8 @@ def _for_subscriber(account: AccountReading, notice: Notice) -> Notice:
         if row.reading.cluster_id == notice.cluster_id:
             refund_usd6 = row.reading.subscription.refunded_usd6 + row.reading.refundable_usd6
             own = f"You get {dollars(refund_usd6)} back"
+            if refund_usd6 and not row.reading.refundable_usd6:
+                own = f"You have already received your {dollars(refund_usd6)}"
             if row.lost_advance_usd6:
                 own += f", and lose {dollars(row.lost_advance_usd6)} of your advance"
             return replace(notice, text=f"{notice.text} {own}.")
