@@ -116,7 +116,9 @@ def _ask(
             answer = http.request(method, url, json=body, headers=headers)
         content = answer.json()
     except (httpx.HTTPError, httpx.InvalidURL, ValueError):
-        raise click.ClickException(f"no admission service answers at {service}") from None
+        raise click.ClickException(
+            f"no admission service answers at {service}: start it, or give its URL with --service"
+        ) from None
     if answer.is_error:
         raise click.ClickException(str(content.get("detail", answer.status_code)))
     applications = content if isinstance(content, list) else [content]
