@@ -21,8 +21,9 @@ from rackstream.features.clusters.reader.registry import find_vehicle
 from rackstream.features.platform import joining
 from rackstream.features.platform.plans import make_minter
 from rackstream.features.platform.reader import members_of
+from rackstream.features.reporters.bonds import BondReader, Bonds
 from rackstream.features.reporters.messages import describe_short_bonds
-from rackstream.features.reporters.reader import Operator, ever_registered, read_operator, read_set
+from rackstream.features.reporters.reader import Operator, read_operator, read_set
 from rackstream.features.shares import applying
 from rackstream.formatting import UNIT, price, utc
 from rackstream.hosting.config import Config
@@ -120,12 +121,9 @@ async def reporter_set_steps(platform: Platform) -> list[str]:
         return [f"The next set of reporters cannot start. {blocking}"]
     if known.scheduled_at is not None:
         return [f"The next set of reporters starts at {utc(known.scheduled_at)}, by itself."]
-    new = []
-    for account in await ever_registered(platform):
-        operator = await read_operator(platform, account)
-        is_registered = operator.key and not operator.exit_at
-        if is_registered and not operator.is_member:
-            new.append(operator)
+    new = [
+        await read_operator(platform, account) for account in (await _bonds(platform)).applicants
+    ]
     if not new:
         return [] if known.members else ["Reporters join with `rackstream init --as reporter`."]
     operators = [*known.members, *new]
@@ -137,15 +135,31 @@ async def reporter_set_steps(platform: Platform) -> list[str]:
     return [step.rstrip()]
 
 
-def describe_exit(config: Config, operator: Operator) -> str | None:
-    """Return the last steps of a reporter that has asked for its bond back; otherwise None."""
-    if operator.exit_at is None:
-        return None
-    return (
-        f"Your reporter is leaving. Remove [reporter] from {config.path.name}, or stop `serve` if"
-        f" it runs nothing else. From {utc(operator.exit_at)} on, run `rackstream reporter bond"
-        " withdraw`."
-    )
+async def exit_step(config: Config, platform: Platform, operator: Operator) -> str | None:
+    """Return the next step of a reporter that was taken out of the set, or has asked for its bond
+    back; otherwise None."""
+    if operator.exit_at is not None:
+        return (
+            f"Your reporter is leaving. Remove [reporter] from {config.path.name}, or stop `serve`"
+            f" if it runs nothing else. From {utc(operator.exit_at)} on, run `rackstream reporter"
+            " bond withdraw`."
+        )
+    bonds = await _bonds(platform)
+    if operator.key and operator.address not in (
+        *bonds.members,
+        *bonds.scheduled,
+        *bonds.applicants,
+    ):
+        return (
+            "The oracle admin has taken your reporter out of the set. Keep it running for three"
+            " hours after that, so that the new set gets its samples. To get your bond back, run"
+            " `rackstream reporter bond leave`."
+        )
+    return None
+
+
+async def _bonds(platform: Platform) -> Bonds:
+    return await BondReader(platform).at(await platform.client.block())
 
 
 def _short_bonds(operators: Iterable[Operator]) -> str:

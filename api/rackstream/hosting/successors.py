@@ -34,7 +34,7 @@ from rackstream.hosting.keystores import (
     newest_of,
 )
 from rackstream.hosting.own_platform import have_dollars, is_revoked
-from rackstream.hosting.parties import describe_exit, have_bond, reporter_set_steps
+from rackstream.hosting.parties import exit_step, have_bond, reporter_set_steps
 from rackstream.kit.cli.accounts import address_in, find_signer
 from rackstream.kit.cli.run import Run
 from rackstream.types import Address
@@ -130,7 +130,7 @@ async def _pending_key_steps(run: Run, config: Config, key: str) -> list[str]:
     platform = run.platform
     owner = run.address
     operator = await read_operator(platform, owner)
-    if step := describe_exit(config, operator):
+    if step := await exit_step(config, platform, operator):
         return [step]
     active_at = operator.next_key_at
     if not active_at:

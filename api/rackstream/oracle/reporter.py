@@ -339,7 +339,7 @@ class Reporter:
             manifests=self.manifests,
             evidence=self.evidence,
             equivocation_detector=self.equivocation_detector,
-            peers=self._current_peers,
+            peers=lambda: among(self._peers, self._watch.snapshot.sample_holders),
             metrics=self.metrics,
             confirmations=self._settings.depth,
             first_block=self._deployment.contracts["MetricsOracle"].block,

@@ -43,6 +43,19 @@ async def test_refresh__same_set_id_on_another_fork__reads_its_reporters(
     assert seen[1].reporters == (other_holder.address,)
 
 
+async def test_refresh__reporter_is_replaced__it_holds_samples_for_three_hours(
+    watch, oracle, oracle_admin, holder, other_holder
+):
+    for reporter in (holder, other_holder):
+        oracle.setReporters([reporter], sender=oracle_admin)
+        await watch.refresh()
+
+    chain.mine(deltatime=2 * 3_600)
+    assert (await watch.refresh()).sample_holders == (other_holder.address, holder.address)
+    chain.mine(deltatime=3_600)
+    assert (await watch.refresh()).sample_holders == (other_holder.address,)
+
+
 async def test_refresh__several_clusters__are_read_together(watch, oracle, scenario, holder):
     """One request reads the general state. Four clusters need two more, at three calls each."""
     ids = []

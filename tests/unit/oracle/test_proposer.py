@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from types import SimpleNamespace
 from typing import Any, cast
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -166,6 +167,20 @@ async def test_run_once__set_changes_while_peers_sign__needs_the_quorum_of_the_o
     assert len(signed) == quorum(len(SEVEN_SIGNERS))
     # In the order of the on-chain set, which costs the least gas.
     assert signed == [who for who in old_set.reporters if who in signed]
+
+
+async def test_run_once__has_just_replaced_the_only_reporter__asks_it_for_samples():
+    new, old = SEVEN_SIGNERS[:2]
+    watch = Watch(replace(snapshot_of([new], SET_ID), left_at={old.address: NOW - 600}))
+    predecessor = SigningPeer(old, watch, watch.snapshot)
+    proposer = proposer_with(new, watch, AgreementsDouble(), peers=[predecessor])
+    proposer.report_signer.promised_in = _nothing
+    compute = AsyncMock(return_value=PROPOSAL.clusters)
+    proposer.evidence = lambda _: SimpleNamespace(compute=compute)
+
+    assert await proposer.run_once()
+
+    compute.assert_awaited_once_with({CLUSTER}, EPOCH, [predecessor])
 
 
 async def test_run_once__restored_from_backup_and_the_node_is_behind__signs_nothing():

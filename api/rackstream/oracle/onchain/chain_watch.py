@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import asyncio
 from collections import OrderedDict
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Collection, Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Final, TypeVar
 
 from rackstream.chain.batches import read_together
@@ -14,10 +14,13 @@ from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block, Cluster, ClusterSpec, ClusterStatus
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.errors import ChainUnavailable, RackstreamError, Unavailable, UnknownCluster
-from rackstream.types import DAY_SECONDS, Address, ClusterId, Epoch
+from rackstream.types import DAY_SECONDS, EPOCH_SECONDS, Address, ClusterId, Epoch
 
 # A specification in force never changes. The cache holds a day's epochs of 1,000 clusters.
 _MAX_SPECS: Final = 24_000
+
+# Agents switch to a new set within minutes. By the end of this time, those hours are reported.
+_HAND_OVER_SECONDS: Final = 3 * EPOCH_SECONDS
 
 _SIMULATION_POLL_SECONDS: Final = 0.15
 _MAX_SIMULATION_POLLS: Final = 10
@@ -27,13 +30,20 @@ _Value = TypeVar("_Value")
 
 @dataclass(frozen=True, slots=True)
 class ChainSnapshot:
-    """The reporters, and each cluster's next epoch to report, as of one block."""
+    """The reporters, and each cluster's next epoch to report, as of one block. `left_at` has the
+    reporters that have just left the set, with the Unix time at which that was noticed."""
 
     block: Block
     reporter_set_id: int
     reporters: tuple[Address, ...]
     cluster_count: int
     next_epochs: Mapping[ClusterId, Epoch]
+    left_at: Mapping[Address, int] = field(default_factory=dict)
+
+    @property
+    def sample_holders(self) -> tuple[Address, ...]:
+        """The reporters to ask for samples. Only the old set has those from before a change."""
+        return (*self.reporters, *self.left_at)
 
 
 class ChainWatch:
@@ -165,7 +175,19 @@ class ChainWatch:
             reporters=tuple(reporters),
             cluster_count=count,
             next_epochs=measured,
+            left_at=_just_left(previous, reporters, block.time) if previous else {},
         )
+
+
+def _just_left(
+    previous: ChainSnapshot, reporters: Collection[Address], now: int
+) -> dict[Address, int]:
+    left_at = {**previous.left_at, **dict.fromkeys(previous.reporters, now)}
+    return {
+        reporter: at
+        for reporter, at in left_at.items()
+        if reporter not in reporters and now < at + _HAND_OVER_SECONDS
+    }
 
 
 class NewestBlockClock:

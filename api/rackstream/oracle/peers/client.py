@@ -248,5 +248,5 @@ def connect(
 
 
 def among(peers: Mapping[Address, Peer], reporters: Collection[Address]) -> list[Peer]:
-    """Select the peers that have a known URL and are in the current set of reporters."""
+    """Select those of `reporters` whose URL is known."""
     return [peers[address] for address in reporters if address in peers]

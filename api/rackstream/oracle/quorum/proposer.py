@@ -171,7 +171,7 @@ class Proposer:
                     continue
                 self._manifest_asked[key] = time.monotonic() + _MANIFEST_RETRY_SECONDS
                 try:
-                    await self.manifests.require(cluster_id, epoch, self._others(snapshot))
+                    await self.manifests.require(cluster_id, epoch, self._sources(snapshot))
                 except GpuSetUnknown:
                     _log.warning("cluster postponed", cluster=cluster_id, reason=unknown.message)
                     continue
@@ -192,7 +192,7 @@ class Proposer:
         if self._gaps_asked == (epoch, round_) or not await batches.are_declared(clusters, epoch):
             return False
         self._gaps_asked = (epoch, round_)
-        await self.evidence(epoch).compute(clusters, epoch, self._others(snapshot))
+        await self.evidence(epoch).compute(clusters, epoch, self._sources(snapshot))
         return await batches.are_closed(clusters, epoch)
 
     async def _is_being_sent(self, epoch: Epoch, clusters: frozenset[ClusterId]) -> bool:
@@ -243,7 +243,7 @@ class Proposer:
     async def _compute(
         self, snapshot: ChainSnapshot, epoch: Epoch, round_: int, clusters: frozenset[ClusterId]
     ) -> Proposal:
-        parts = await self.evidence(epoch).compute(clusters, epoch, self._others(snapshot))
+        parts = await self.evidence(epoch).compute(clusters, epoch, self._sources(snapshot))
         return Proposal(
             reporter_set_id=snapshot.reporter_set_id,
             epoch=epoch,
@@ -410,6 +410,9 @@ class Proposer:
 
     def _others(self, snapshot: ChainSnapshot) -> list[Peer]:
         return among(self.peers, snapshot.reporters)
+
+    def _sources(self, snapshot: ChainSnapshot) -> list[Peer]:
+        return among(self.peers, snapshot.sample_holders)
 
 
 def _is_signed_by(signer: Address, digest: Digest, signature: Signature) -> bool:

@@ -4,7 +4,8 @@ from datetime import UTC, datetime
 
 from ape import chain
 
-from rackstream.hosting.parties import reporter_set_steps
+from rackstream.features.reporters.reader import read_operator
+from rackstream.hosting.parties import exit_step, reporter_set_steps
 from tests.support.contracts.reporters import key_of, signed
 
 
@@ -156,6 +157,21 @@ def test_notices__penalty_blocks_the_scheduled_set__name_its_member(
     assert str(dropped) not in text
     (step,) = dispute_setup.plan_runner.read(reporter_set_steps)
     assert f"cannot start. {member} must first add $1,000.00" in step
+
+
+def test_steps__member_was_taken_out_of_the_set__advise_its_exit_and_not_its_return(
+    dispute_setup, terminal, oracle_admin
+):
+    member, dropped, _ = dispute_setup.operators.accounts
+    terminal.ok(f"reporter set schedule {member}", oracle_admin)
+    chain.mine(deltatime=86_400)
+    terminal.ok("reporter set activate")
+
+    async def dropped_step(platform):
+        return await exit_step(None, platform, await read_operator(platform, dropped.address))
+
+    assert dispute_setup.plan_runner.read(reporter_set_steps) == []
+    assert "`rackstream reporter bond leave`" in dispute_setup.plan_runner.read(dropped_step)
 
 
 def test_notices__dead_gpus_are_reported__show_one_outage_at_once_until_they_recover(
