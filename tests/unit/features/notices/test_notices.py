@@ -570,6 +570,17 @@ def test_watch__notice_period_ends__asks_to_complete_the_change(
     assert "vote complete 1" in new_messages(holder)
 
 
+def test_watch__freeze_is_widened_to_the_whole_wallet__tells_the_holder(
+    new_messages, terminal, holder, transfer_agent
+):
+    freeze = f"share freeze create 1 --wallet {holder} --reference order-7"
+    terminal.ok(f"{freeze} --shares 10", transfer_agent)
+    assert "has frozen 10 shares" in new_messages(holder)
+
+    terminal.ok(f"{freeze} --whole", transfer_agent)
+    assert "has frozen all your shares" in new_messages(holder)
+
+
 def test_watch__loan_is_repaid_while_payments_wait__tells_the_lender(
     new_messages, terminal, relayer, customer
 ):
