@@ -5,6 +5,7 @@ from __future__ import annotations
 import httpx
 import pytest
 
+from rackstream.archive.files import open_archive
 from rackstream.audit.checks.sample_source import SampleSource
 from rackstream.errors import NotFound
 from rackstream.types import Digest
@@ -31,3 +32,17 @@ async def test_hours__reporter_fails__shows_its_cause_safely(body, cause):
         await source.hours(root, lambda _: root)
 
     assert raised.value.message.endswith(f"HTTP 503{cause}")
+
+
+async def test_hours__archive_lacks_several_reports__gives_one_reason_for_all(tmp_path):
+    """The audit's output groups skipped checks by their reason."""
+    archive = open_archive(str(tmp_path), None)
+    source = SampleSource(None, [], httpx.AsyncClient(), archive=archive)
+    reasons = set()
+
+    for root in (Digest(bytes(32)), Digest(b"\x01" * 32)):
+        with pytest.raises(NotFound) as raised:
+            await source.hours(root, lambda _: Digest(bytes(32)))
+        reasons.add(raised.value.message)
+
+    assert len(reasons) == 1

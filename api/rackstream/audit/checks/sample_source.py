@@ -167,7 +167,7 @@ class SampleSource:
         try:
             content = await self.from_archive(lambda archive: asyncio.to_thread(archive.read, name))
             if content is None:
-                raise NotFound(f"the archive has no {name}")
+                raise NotFound("the archive lacks this hour or its list of GPUs", value=name)
             if fault := await fault_of(content):
                 raise NotFound(ArchiveDamaged(name, fault).message)
         except NotFound as missing:

@@ -72,7 +72,7 @@ def recompute_file(hour: ShardHour, archive: Archive) -> RecomputedShard:
     name = shard_name(hour.cluster_id, hour.epoch, hour.shard)
     content = archive.read(name)
     if content is None:
-        raise NotFound(f"the archive has no {name}")
+        raise NotFound("the archive lacks a file of this hour's samples", value=name)
     if not (packed := used_batches(name, content)):
         raise NotFound(
             f"cannot recompute the hourly report: the archive's {name} does not say which batches"
