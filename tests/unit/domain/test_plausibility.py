@@ -30,6 +30,12 @@ def test_energy_doubts__at_each_limit__warn_only_beyond_it(watts, busy_seconds, 
     assert [doubt.oddity for doubt in energy_doubts(_hours(24, watts, busy_seconds))] == found
 
 
+def test_energy_doubts__work_without_energy__gives_the_figures_per_gpu():
+    (doubt,) = energy_doubts(_hours(24, watts=99, busy_seconds=2_700))
+
+    assert doubt.text == "the GPUs were 75 % busy, but drew 99 W each, and 80 W is idle"
+
+
 def test_energy_doubts__more_or_less_than_a_day__judge_whole_days_from_the_newest():
     """The GPU draws 700 W without work from epoch 100 to 129, and then idles for a day."""
     assert not list(energy_doubts(_hours(count=23, watts=700, busy_seconds=0)))
