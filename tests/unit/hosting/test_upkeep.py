@@ -73,6 +73,13 @@ def test_refill_by_itself__drained_again_and_again__stops_at_the_weekly_cap(file
     assert chain.provider.get_balance(old) == 0
 
 
+def test_refill_by_itself__gas_account_has_less_than_a_full_refill__sends_what_it_can(file):
+    refill_wei = 10**15
+    chain.provider.set_balance(ensure_key(file.keys, "gas"), refill_wei - 1)
+
+    assert 0 < drain_and_get_refill(file) < refill_wei
+
+
 def test_apply__owner_cannot_fill_the_gas_account__repairs_and_names_the_missing_eth(file):
     """The gas account lacks 5 ETH, and the keeper a week's gas. The owner has 1 ETH."""
     edit(file.path, 'weeklyCap = "0.004"', 'weeklyCap = "5"')
