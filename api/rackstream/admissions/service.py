@@ -7,6 +7,7 @@ transaction before it sends it. An application stays approved until its transact
 from __future__ import annotations
 
 import asyncio
+from contextlib import suppress
 from dataclasses import replace
 from typing import Final
 
@@ -166,6 +167,10 @@ class Admissions:
         """Run the readiness checks. Return an error message for each one that fails."""
         if not self.is_started:
             return {"start": "not connected yet"}
+        if self._missing_rights:
+            # The next regular check can be minutes away, and `status` would repeat its advice.
+            with suppress(Unavailable, ChainError):
+                await self._check_rights()
         return await self._runtime.failures() | self._missing_rights
 
     async def _check_rights(self) -> None:

@@ -375,6 +375,18 @@ async def test_faucet__made_a_minter__pays_up_to_the_daily_limit(
     assert marketplace.stablecoin.minterAllowance(kyc_provider) == default_allowance - 20_000 * USD
 
 
+async def test_failures__missing_right_is_granted__ends_at_once(
+    open_admissions, marketplace, deployer, kyc_provider
+):
+    service = (await open_admissions(faucet_day_usd=25_000)).service
+    assert "dev minter" in (await service.failures())["faucet"]
+
+    command = Terminal(marketplace.folder).ok
+    await asyncio.to_thread(command, f"dev minter {kyc_provider.address}", deployer)
+
+    assert "faucet" not in await service.failures()
+
+
 @pytest.mark.parametrize("gift", [{"admit_all": True}, {"faucet_day_usd": 1}])
 async def test_start__gifts_with_real_money__is_refused(open_admissions, marketplace, gift):
     deployment = marketplace.record.deployment
