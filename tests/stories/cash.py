@@ -47,8 +47,8 @@ def invested_transfers(story, name):
 
 
 def portfolio_cash(story, name):
-    """What a party has taken out, less what it has paid in. As `invest.md` says, a portfolio leaves
-    out the income that others have assigned to its owner."""
+    """Return a party's receipts minus its payments. Income that others have assigned to the party
+    is left out, as in its portfolio (see `invest.md`)."""
     payees = story.wallets(name)
     assigned = 0
     for cluster in (OFFERED, DIRECT):
