@@ -1,1 +1,0 @@
-"""Defines the legacy commands `rackstream run NAME` and `ape run NAME`, grouped by feature."""
