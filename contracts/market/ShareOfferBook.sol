@@ -26,25 +26,25 @@ abstract contract ShareOfferBook is IShareOfferBook, OfferBook {
     /// @inheritdoc IShareOfferBook
     function isLapsed(bytes32 offerId) public view returns (bool) {
         Entry storage entry = _entries[offerId];
-        return entry.posted && entry.auctionStage != _auctionStage(entry.clusterId);
+        return entry.auction != address(0) && entry.auctionStage != _stageOf(entry.auction);
     }
 
     function _noteAuctionStage(bytes32 offerId, ClusterId clusterId) internal {
+        address auction = address(uint160(_ask(REGISTRY.issuerOf(clusterId), IAuctioned.auction.selector)));
+        if (auction == address(0)) return;
         Entry storage entry = _entries[offerId];
-        (entry.clusterId, entry.auctionStage) = (clusterId, _auctionStage(clusterId));
+        (entry.auction, entry.auctionStage) = (auction, _stageOf(auction));
     }
 
     function _checkNotLapsed(bytes32 offerId) internal view {
         if (isLapsed(offerId)) revert OfferBook_AuctionSince(offerId);
     }
 
-    function _auctionStage(ClusterId clusterId) private view returns (uint32) {
-        if (!REGISTRY.isIssuerFixed(clusterId)) return 0;
-        address auction = address(uint160(_ask(REGISTRY.issuerOf(clusterId), IAuctioned.auction.selector)));
-        return uint32(_ask(auction, IAuctioned.stage.selector));
+    function _stageOf(address auction) private view returns (uint24) {
+        return uint24(_ask(auction, IAuctioned.stage.selector));
     }
 
-    /// @dev Zero without an answer: a fixed issuer need not be a Vehicle.
+    /// @dev Zero without an answer: an issuer need not be a Vehicle.
     function _ask(address target, bytes4 selector) private view returns (uint256) {
         // slither-disable-next-line low-level-calls
         (bool ok, bytes memory answer) = target.staticcall{gas: VIEW_GAS}(abi.encodePacked(selector));

@@ -23,7 +23,7 @@ from tests.support.contracts.market_contracts import (
 from tests.support.contracts.revenue import REF
 from tests.support.contracts.scenario import EPOCH_SECONDS, SHARE, USD, travel_to, travel_to_epoch
 
-LIMITS = {"take": 125_000, "settle_with_refund": 100_000, "lease_of_720_hours": 670_000}
+LIMITS = {"take": 126_000, "settle_with_refund": 100_000, "lease_of_720_hours": 670_000}
 """What the operations may cost at most. A refund needs 17,000 to check for a lost wallet."""
 
 SIX_DAYS = 144

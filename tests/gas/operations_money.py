@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from typing import Any
 
 from ape import chain
 from ape.api import AccountAPI, ReceiptAPI
@@ -88,6 +89,31 @@ def measure(scenario: Scenario, actors: Actors, start: int) -> dict[str, int]:
     metered = _trading_cluster(scenario, actors, start + 60 * DAY, FEW, available_only=True)
     gas["distribute_available_only"] = _of_a_day(metered, actors)["distribute"]
     gas |= _once(scenario, actors, start + 80 * DAY)
+    gas |= _of_an_invoice(_trading_cluster(scenario, actors, start + 90 * DAY, FEW), actors)
+    return gas
+
+
+def _of_an_invoice(trading: Trading, actors: Actors) -> dict[str, int]:
+    """A month's invoice, a day's release, and a holder's calls while instalments are held."""
+    at = int(chain.blocks.head.timestamp)
+    waterfall, share = trading.waterfall, trading.share
+    invoice = (trading.cluster_id, 31 * INCOME, 0, REF, 31)
+    gas = {}
+
+    def used(wait: int, function: Any, *arguments: object, sender: AccountAPI) -> int:
+        nonlocal at
+        at += wait
+        chain.pending_timestamp = at
+        return int(function(*arguments, sender=sender).gas_used)
+
+    customer, holder, other = trading.customer, actors.holder, actors.other_holder
+    gas["invoice_first"] = used(HOUR, waterfall.receiveIncomeOver, *invoice, sender=customer)
+    gas["invoice"] = used(2 * HOUR, waterfall.receiveIncomeOver, *invoice, sender=customer)
+    used(MINUTE, share.claim, sender=holder)
+    used(MINUTE, share.claim, sender=other)
+    gas["release_instalment"] = used(DAY, waterfall.release, trading.cluster_id, sender=customer)
+    gas["transfer_in_instalments"] = used(MINUTE, share.transfer, other, AMOUNT, sender=holder)
+    gas["claim_in_instalments"] = used(MINUTE, share.claim, sender=holder)
     return gas
 
 

@@ -99,6 +99,11 @@ def test_ledger__ten_holders_and_a_thousand__cost_the_same(gas, operation):
     assert of_few == of_many, f"{of_few} with {FEW} holders, {of_many} with {MANY}"
 
 
+@pytest.mark.parametrize("operation", ["transfer", "claim"])
+def test_ledger__while_instalments_are_held__costs_no_more(gas, operation):
+    assert gas[f"{operation}_in_instalments"] <= gas[operation]
+
+
 def _differences(written: dict[str, int], measured: dict[str, int]) -> str:
     """A line for each operation that changed, and how to accept the change."""
     lines = []
