@@ -61,7 +61,7 @@ abstract contract ExitsWorld is FaultsFixture {
     function _buildPlatform(string memory release) internal {
         if (bytes(release).length != 0) contractRelease = release;
         _abi = ReleaseAbi(vm.deployCode("ReleaseAbi.sol:ReleaseAbi", ""));
-        _abi.load();
+        _abi.load(release);
         for (uint256 key = 0; key < KEYS; ++key) {
             accountOf[Key(key)] = address(uint160(0xCE100 + key));
         }
@@ -89,7 +89,7 @@ abstract contract ExitsWorld is FaultsFixture {
         // Always from the sources: it can be added to a platform of any release.
         prepayments =
             IPrepayments(vm.deployCode("Prepayments.sol:Prepayments", abi.encode(registry, waterfall, usd)));
-        _expose("Prepayments", address(prepayments));
+        if (bytes(release).length == 0) _expose("Prepayments", address(prepayments));
         other = registry.registerCluster(accountOf[Key.OtherCluster], uint64(12_800 * SHARE), _spec());
         registry.registerShare(other, _new("ClusterShare", abi.encode("Other", "OTHER", other, extension)));
     }

@@ -13,7 +13,7 @@ struct AbiFunction {
     bytes32[] inputs;
 }
 
-/// @notice Reads every contract's functions and their roles from the newest finished release, so that the search needs
+/// @notice Reads every contract's functions and their roles from a release's file, so that the search needs
 ///         no list of its own. A release file has one ABI entry on each line.
 contract ReleaseAbi {
     string private constant FOLDER = "api/rackstream/chain/releases/";
@@ -22,9 +22,13 @@ contract ReleaseAbi {
     string private _contract;
     string private _restricted;
 
-    function load() external {
-        string[] memory words = vm.split(vm.readFile(string.concat(FOLDER, "SHA256SUMS")), " ");
-        string memory path = string.concat(FOLDER, vm.trim(words[words.length - 1]));
+    /// @param release Empty for the newest finished one.
+    function load(string calldata release) external {
+        string memory path = string.concat(FOLDER, release, ".json");
+        if (bytes(release).length == 0) {
+            string[] memory words = vm.split(vm.readFile(string.concat(FOLDER, "SHA256SUMS")), " ");
+            path = string.concat(FOLDER, vm.trim(words[words.length - 1]));
+        }
         while (this.readLine(path)) {}
         vm.closeFile(path);
     }

@@ -57,6 +57,7 @@ abstract contract PromisesWorld is SystemFixture {
         uint256 paidGpus;
         uint256 pausedUntil;
         uint256 openedAt;
+        uint256 calledAt;
         bool isForced;
         uint256 floorUsd6;
         uint256 lowerFloorUsd6;

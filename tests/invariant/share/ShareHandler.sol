@@ -23,6 +23,10 @@ contract ShareHandler is OrderActs {
         _lookAfter(2 * STREAM);
         for (uint256 i; i < accounts.length; ++i) {
             address owner = accounts[(time + i) % accounts.length];
+            if (!SHARE.canSend(payeeOf[owner])) {
+                vm.prank(owner);
+                SHARE.setPayee(payeeOf[owner] = address(0));
+            }
             if (SHARE.claimableUsd6(owner) != 0) claims[owner] += SHARE.claimFor(owner);
         }
         for (uint256 i; i < interests.length; ++i) {
