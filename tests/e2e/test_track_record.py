@@ -70,7 +70,7 @@ def check_yields(aged, visitor):
         bps = per_day * 365 * 10_000 / (SUPPLY[symbol] * ASK * USD)
         assert cluster.income_per_day_usd6 == pytest.approx(per_day, rel=tolerance)
         assert cluster.recent_yield_bps == pytest.approx(bps, rel=tolerance)
-        assert "unpaid-hours" not in [notice.subkind for notice in cluster.notices]
+        assert "unpaid-hours" not in [notice.kind for notice in cluster.notices]
 
         visitor.rest(f"/clusters/{symbol}/payers")
         rest = visitor.rest(f"/clusters/{symbol}/yield")

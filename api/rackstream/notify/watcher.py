@@ -84,13 +84,11 @@ def alarm_of(notice: Notice, owner: Address, now: int) -> Alarm:
         lines.append(f"Deadline: {utc(notice.deadline)}")
         reminders = sum(notice.deadline - now <= before for before in REMINDERS)
     lines += [f"{notice.action.label}: {notice.action.command}", f"Account: {owner}"]
-    # A new step outranks all earlier messages, whatever their severity.
-    has_new_step = notice.is_next_step or notice.is_lasting
-    rank = has_new_step * len(Severity) + notice.severity
     return Alarm(
         id=f"{owner}/{notice.id}",
         message=Message(notice.title, "\n".join(lines), _TONES[notice.severity]),
-        level=rank * (len(REMINDERS) + 1) + reminders,
+        level=notice.severity * (len(REMINDERS) + 1) + reminders,
+        step=notice.step or ("lasting" if notice.is_lasting else ""),
         deadline=notice.deadline or 0,
         tells_end=notice.kind is Kind.OUTAGE,
     )

@@ -100,6 +100,14 @@ def test_update__outage_has_lasted_a_week__sends_the_remedy_once(check_at, webho
     assert webhook.titles == ["Cluster 1: GPUs are down", "Cluster 1: GPUs down for 7 days"]
 
 
+def test_update__notice_names_new_steps__sends_each_once(check_at, webhook):
+    for step in ("", "execute", "execute", "complete", "", "complete"):
+        notice = replace(VOTE, text=f"Step: {step}.", step=step)
+        check_at(0, alarm_of(notice, owner="0x", now=0))
+
+    assert webhook.titles == ["Cluster 1: Vote"] * 3
+
+
 def test_deliver__one_destination_fails__retries_only_that_one(
     check_at, webhook, tmp_path, capfd, caplog
 ):

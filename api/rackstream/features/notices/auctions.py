@@ -116,7 +116,7 @@ def _running(
         deadline=ends,
         since=since,
         key=sale.number,
-        is_next_step=bool(closing),
+        step="close" if closing else "",
     )
 
 

@@ -113,7 +113,7 @@ def _warn_stage(course: Course, loans: Collection[Address]) -> Notice:
         action,
         deadline=course.deadline,
         key=key,
-        is_next_step=course.stage is Stage.READY,
+        step="complete" if course.stage is Stage.READY else "",
     )
 
 

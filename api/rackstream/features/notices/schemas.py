@@ -20,10 +20,7 @@ class ListedNotice(Row):
     kind: str = Field(
         description="The kind of notice, such as `late-loan`. Later releases can add kinds."
     )
-    subkind: str = Field(
-        description="A more specific kind, such as `unchecked-income`. Equals `kind` if there is"
-        " none."
-    )
+    subkind: str = Field(description="The same as `kind`.", json_schema_extra={"deprecated": True})
     weight: Literal["info", "warning", "alert"] = Field(description="The notice's severity.")
     cluster_id: int | None = Field(
         description="The cluster that the notice is about. Null if it concerns the wallet in all"
@@ -72,6 +69,7 @@ def listed_notices(notices: Iterable[Notice]) -> list[ListedNotice]:
             notice,
             notice.action,
             kind=notice.code,
+            subkind=notice.code,
             weight=notice.severity.name.lower(),
             action=notice.action.label,
         )

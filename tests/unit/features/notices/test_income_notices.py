@@ -6,7 +6,7 @@ from rackstream.features.notices.income_checks import warn_income
 from rackstream.features.notices.schemas import listed_notices
 
 
-def test_notices__low_and_unchecked_income__share_a_kind_and_differ_in_subkind():
+def test_notices__low_and_unchecked_income__differ_in_kind():
     def notices(state, result):
         status = IncomeStatus(state=state, unpaid_days=3, paid_until=1_800_000_000)
         return listed_notices(warn_income(1, status, IncomeCheck(result, None, age_days=45)))
@@ -14,9 +14,8 @@ def test_notices__low_and_unchecked_income__share_a_kind_and_differ_in_subkind()
     (low,) = notices(State.LOW, Result.LOW)
     (unchecked,) = notices(State.PAID, Result.UNCHECKED)
 
-    assert low.kind == unchecked.kind == "unpaid-hours"
-    assert low.subkind == "unpaid-hours"
-    assert unchecked.subkind == "unchecked-income"
+    assert low.kind == "unpaid-hours"
+    assert unchecked.kind == "unchecked-income"
     assert low.id != unchecked.id
     assert low.weight == "warning"
     assert unchecked.weight == "info"
