@@ -217,15 +217,15 @@ class Run:
         node.mine(model.now)
         state = node.ask(Call(self.books.waterfall, "state", (self.books.cluster_id,)))
         debts = model.debts
-        due = model.operator_due() if model.received else 0
+        due = model.operator_due()
         assert state == {
             "received": model.received,
             "undistributed": model.undistributed,
             "operatorAssigned": model.operator,
-            "operatorEarned": model.operator_earned if model.received else 0,
+            "operatorEarned": model.operator_earned,
             "operatorPaid": model.operator_paid,
             "operatorShortfall": max(due - model.operator, 0),
-            "escrowed": model.operator - (model.operator_earned if model.received else 0),
+            "escrowed": model.operator - model.operator_earned,
             "tranchesAssigned": sum(debt.assigned for debt in debts),
             "tranchesPaid": sum(debt.paid for debt in debts),
             "reserveAssigned": model.reserve,

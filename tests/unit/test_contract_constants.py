@@ -14,7 +14,12 @@ from rackstream.domain.revenue.debt_service import PERIOD_SECONDS
 from rackstream.domain.revenue.earned_income import BOUNDARY_SECONDS, STREAM_SECONDS
 from rackstream.domain.revenue.financing_limits import MAX_LOANS, MAX_LTV_BPS, MIN_RAISE_BPS
 from rackstream.domain.revenue.prepayments import MAX_DAYS, MIN_USD6
-from rackstream.features.auctions.reader import BIDDING_SECONDS, CLOSING_SECONDS
+from rackstream.features.auctions.schedule import (
+    BIDDING_SECONDS,
+    CALL_CLOSING_SECONDS,
+    CALL_SECONDS,
+    CLOSING_SECONDS,
+)
 from rackstream.features.clusters.offering_terms import (
     ALLOTMENT_SECONDS,
     DEFAULT_TEST_EPOCHS,
@@ -62,12 +67,14 @@ def solidity_constant(file_and_name):
         (PERIOD_SECONDS, "Loan.PERIOD_SECONDS"),
         (BOUNDARY_SECONDS, "RevenueStream.BOUNDARY_SECONDS"),
         (STREAM_SECONDS, "RevenueStream.STREAM_SECONDS"),
-        (MAX_LOANS, "Waterfall.MAX_TRANCHES"),
+        (MAX_LOANS, "WaterfallTranches.MAX_TRANCHES"),
         (MAX_LTV_BPS, "Collateral.MAX_LTV_BPS"),
         (MIN_RAISE_BPS, "Auction.MIN_RAISE_BPS"),
         (MAX_DAYS * DAY_SECONDS, "Prepayments.MAX_SECONDS"),
         (MIN_USD6, "Prepayments.MIN_USD6"),
         (CLOSING_SECONDS, "Parameters.AUCTION_CLOSING_SECONDS"),
+        (CALL_SECONDS, "Parameters.AUCTION_EXTENSION_SECONDS"),
+        (CALL_CLOSING_SECONDS, "Parameters.CALL_CLOSING_SECONDS"),
         (BIDDING_SECONDS, "Auction.BIDDING_SECONDS"),
         (SPEC_NOTICE_SECONDS, "ClusterRegistry.SPEC_NOTICE_SECONDS"),
         (EVALUATION_SECONDS // EPOCH_SECONDS, "Parameters.MAX_EXTRA_TEST_EPOCHS"),

@@ -51,6 +51,9 @@ async def read_creations(platform: Platform) -> tuple[list[Creation], list[str]]
                 found.append(Creation(name, address, release, code.removeprefix(prefix), tx_hash))
                 if name == "Vehicle":
                     found += await _created_by_vehicle(platform, found[-1])
+                if name == Offering.ABI and not contract_releases.is_before_0_9(release):
+                    factory = await platform.get(Offering).read("auctionFactory")
+                    found.append(Creation("AuctionFactory", factory, release, "", tx_hash))
                 break
         else:
             skipped.append(f"{name} at {address}: block {block} has no creation from a release")
@@ -67,13 +70,20 @@ async def _created_by_vehicle(platform: Platform, creation: Creation) -> list[Cr
     for contract in (governance.covenants, governance.auction):
         name = contract.abi.name
         released = contract_releases.load(creation.release).contracts[name]
-        # Each constructor argument is also a view of the Vehicle, with the same name.
-        views = (arg if arg == "authority" else arg.upper() for arg in released.constructor)
-        arguments = encode_arguments(released.inputs, [await vehicle.read(view) for view in views])
+        values = [await _argument(vehicle, source) for source in released.constructor]
+        arguments = encode_arguments(released.inputs, values)
         found.append(
             replace(creation, name=name, address=contract.address, arguments=arguments.hex())
         )
     return found
+
+
+async def _argument(vehicle: Vehicle, source: str) -> Address:
+    """Each constructor argument is the Vehicle, or its view of the same name."""
+    if source == "vehicle":
+        return vehicle.address
+    address: Address = await vehicle.read(source if source == "authority" else source.upper())
+    return address
 
 
 def write_files(creation: Creation, directory: Path) -> Path:

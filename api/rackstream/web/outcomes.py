@@ -76,6 +76,7 @@ EVENTS: Final[Mapping[str, Mapping[str, tuple[str, str | None]]]] = {
     "Auction": {
         "enforce": ("BidPlaced", "bidder"),
         "bid": ("BidPlaced", "bidder"),
+        "callLast": ("LastCallMade", None),
         "close": ("AuctionClosed", None),
         "expire": ("AuctionExpired", None),
         "withdraw": ("BidWithdrawn", "bidder"),

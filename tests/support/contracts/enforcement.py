@@ -17,7 +17,6 @@ from ape.exceptions import CustomError
 from rackstream.chain import roles
 from tests.support.contracts.income import SCALE, UINT256_MAX, OpenShare, deploy_open_share
 from tests.support.contracts.scenario import USD, Scenario, travel_to
-from tests.support.contracts.system import force_role
 
 ALL = 2**64 - 1
 """The frozen amount that stands for all shares, and for their income."""
@@ -40,7 +39,6 @@ class FreezeState(NamedTuple):
     confirmed: int = 0
     expires_at: int = 0
     cooldown_until: int = 0
-    is_blocked: bool = False
 
 
 class OrderKind(IntEnum):
@@ -95,13 +93,6 @@ def investor_of(wallet: Wallet) -> bytes:
 def attest_replacement(scenario: Scenario, lost: Wallet, replacement: Wallet) -> None:
     """Attest `replacement` for the investor of `lost`."""
     scenario.attest(replacement, investorId=investor_of(lost))
-
-
-def block_wallet(scenario: Scenario, admin: AccountAPI, wallet: Wallet) -> None:
-    """Block a wallet in every share, as a recovery does before contract release 0.7.0."""
-    force_role(scenario.system, roles.ENFORCEMENT_ROLE, admin)
-    scenario.system.identity.blockWallet(wallet, sender=admin)
-    force_role(scenario.system, roles.ENFORCEMENT_ROLE, admin, is_held=False)
 
 
 @contextmanager
@@ -169,10 +160,6 @@ class EnforcedCluster:
         receipt: ReceiptAPI = self.enforcement.lapseFreeze(self.cluster_id, account, sender=by)
         return receipt
 
-    def freeze_blocked(self, account: Wallet, by: AccountAPI) -> ReceiptAPI:
-        receipt: ReceiptAPI = self.enforcement.freezeBlocked(self.cluster_id, account, sender=by)
-        return receipt
-
     def propose_transfer(self, owner: Wallet, to: Wallet, amount: int) -> int:
         """Propose a forced transfer; returns its id."""
         self.enforcement.proposeForcedTransfer(
@@ -211,13 +198,7 @@ class EnforcedCluster:
         assert found.amount == self.share.getFrozenTokens(account)
         assert (found.expiresAt != 0) == (found.amount > found.confirmedAmount)
         assert found.confirmedAmount <= found.amount
-        return FreezeState(
-            found.amount,
-            found.confirmedAmount,
-            found.expiresAt,
-            found.notBefore,
-            found.heldAsBlocked,
-        )
+        return FreezeState(found.amount, found.confirmedAmount, found.expiresAt, found.notBefore)
 
     def wait(self, seconds: int) -> None:
         travel_to(int(chain.blocks.head.timestamp) + seconds)

@@ -34,7 +34,7 @@ OVER_CLUSTER = {
 
 OPEN = {
     "CapitalProceeds": frozenset({"depositProceeds", "claimCapital", "settle"}),
-    "ClusterRegistry": frozenset(),
+    "ClusterRegistry": frozenset({"noteOperator"}),
     "Disputes": frozenset(
         {
             "challenge",
@@ -50,7 +50,7 @@ OPEN = {
         {
             "unfreeze",
             "lapseFreeze",
-            "freezeBlocked",
+            "adoptOrder",
             "confirmOrder",
             "cancelOrder",
             "executeOrder",
@@ -107,6 +107,8 @@ OPEN = {
     "Waterfall": frozenset(
         {
             "receiveIncome",
+            "receiveIncomeOver",
+            "release",
             "distribute",
             "withdrawTranche",
             "applySpec",
@@ -151,8 +153,8 @@ signature, or are safe for anybody to call. Some check the caller themselves:
 
 - `ClusterShare.fund`: the Waterfall. `claimTo`, and names that end in `For` except `claimFor`: the
   HolderDesk. `setFrozenTokens`, `forcedTransfer` and `recover`: Enforcement.
-- `Enforcement.unfreeze` and `cancelOrder`: transfer agent or trustee. `confirmOrder` and
-  `cancelOrder` take an order's id instead of a cluster's.
+- `Enforcement.unfreeze` and `cancelOrder`: transfer agent or trustee. `confirmOrder`,
+  `adoptOrder` and `cancelOrder` take an order's id instead of a cluster's.
 - `RelatedParties.declare`: issuer, registrar or the account itself. `ModelRegistry.setRoyalty` and
   `setPayTo`: the model's owner. `Waterfall.payAvailableOnly`: issuer or registrar.
 

@@ -13,7 +13,6 @@ from eth_utils.crypto import keccak
 
 from rackstream.chain.contract_releases import Release
 from rackstream.chain.deployments import OFFERING, SHARE, not_deployed
-from rackstream.chain.roles import REPLACEMENT_ROLE
 from rackstream.deployment.artifacts import current
 from rackstream.deployment.network import connected_chain_id
 from tests.support.chain.containers import container
@@ -127,12 +126,6 @@ def selector(contract: ContractInstance, function: str) -> bytes:
     """The 4-byte selector of the only state-changing function with this name."""
     (found,) = (abi for abi in contract.contract_type.mutable_methods if abi.name == function)
     return keccak(text=found.selector)[:4]
-
-
-def lift_replacement_notice(system: System, admin: AccountAPI, registrar: AccountAPI) -> None:
-    """Let the registrar replace issuers at once."""
-    system.authority.revokeRole(REPLACEMENT_ROLE, registrar, sender=admin)
-    system.authority.grantRole(REPLACEMENT_ROLE, registrar, 0, sender=admin)
 
 
 def force_role(system: System, role: int, account: Any, is_held: bool = True) -> None:

@@ -89,5 +89,11 @@ def days_later(days):
     chain.mine(timestamp=int(chain.pending_timestamp) + days * DAY + 1)
 
 
+def call_last(terminal, cluster_id=1):
+    """Make the last call of a forced sale, and wait until it can close."""
+    assert "The last call is made" in terminal.ok(f"auction close {cluster_id}")
+    days_later(1)
+
+
 def proposal_in(text):
     return re.search(r"Proposal (0x\w+) is made", text)[1]

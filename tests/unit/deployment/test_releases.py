@@ -18,7 +18,6 @@ from rackstream.chain.leases.book import read_book
 from rackstream.chain.platform import Platform
 from rackstream.chain.record import recording
 from rackstream.chain.roles import REPLACEMENT_ROLE
-from rackstream.deployment.artifacts import current
 from rackstream.errors import DeploymentError, DeploymentMissing
 from rackstream.features.clusters import plans as cluster_plans
 from rackstream.features.clusters.cluster_file import ClusterFile
@@ -362,4 +361,5 @@ def test_roll_out__second_release__gets_the_market_also_after_an_interruption(
     assert record.contracts().keys() - before.keys() == MARKET
     assert newcomer.nonce - nonce == len(MARKET)
     assert record.release_of("Offering").name == "0.2.0"
-    assert record.system().releases["Vehicle"] is current()
+    assert {record.release_of(name).name for name in MARKET} == {"0.8.0"}
+    assert record.system().releases["Vehicle"].name == "0.8.0"

@@ -91,7 +91,7 @@ def test_load__broken_state__is_refused_and_kept(saved_workspace, name, content,
 
 
 def test_load__contracts_of_another_version__is_refused(saved_workspace, monkeypatch):
-    monkeypatch.setattr(saved_run, "raw_abis", lambda _: {"Authority": []})
+    monkeypatch.setattr(saved_run, "released_abis", lambda _: {"Authority": []})
     with pytest.raises(StateRefused, match="made by a version with other contracts"):
         saved_run.load(saved_workspace)
 

@@ -45,6 +45,7 @@ IntegerView = Literal[
     "investorHolding",
     "investorRevokedAt",
     "kindOf",
+    "lastCallEndsAt",
     "leaseCount",
     "LENDER_WAIT_SECONDS",
     "minBidUsd6",
@@ -111,6 +112,7 @@ BooleanView = Literal[
 
 AddressView = Literal[
     "auction",
+    "auctionFactory",
     "authority",
     "delegates",
     "governor",

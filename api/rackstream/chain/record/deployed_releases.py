@@ -40,9 +40,13 @@ class DeployedReleases:
         Normally this is the newest finished release, because later versions of this package cannot
         verify unreleased contracts. But a local chain gets the current contracts, even if they are
         unreleased. So does a chain that allows unreleased contracts or already has some.
+
+        A platform from before release 0.9.0 gets 0.8.0, because later contracts do not work on it.
         """
         deployment = self.deployment
         current = self.current()
+        if deployment.is_before_0_9 and not contract_releases.is_before_0_9(current.name):
+            return contract_releases.load(contract_releases.FOR_OLDER_PLATFORMS)
         recorded = {entry.release for entry in deployment.contracts.values()}
         is_local = deployment.chain_id == LOCAL_CHAIN_ID
         if is_local or self.allows_unreleased or UNRELEASED in recorded:
@@ -54,7 +58,7 @@ class DeployedReleases:
 
         An undeployed contract gets the same release as the first recorded contract. If nothing is
         recorded, or if that release lacks the contract, `for_new` chooses the release. It always
-        chooses for new Vehicles, because a Vehicle works with every release of Offering.
+        chooses for new Vehicles, so that they get every fix that works on the platform.
         """
         recorded = self.deployment.contracts
         current = self.for_new()

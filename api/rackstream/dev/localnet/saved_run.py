@@ -20,8 +20,8 @@ from typing import Any
 
 from rackstream.atomic_files import write_atomically
 from rackstream.chain import deployments
-from rackstream.chain.abi import raw_abis
-from rackstream.chain.contract_releases import finished
+from rackstream.chain.abi import released_abis
+from rackstream.chain.contract_releases import finished, newest_name
 from rackstream.chain.deployments import Deployment
 from rackstream.dev.localnet.anvil import newest_block
 from rackstream.dev.localnet.workspace import Workspace, clear
@@ -104,7 +104,7 @@ def load(workspace: Workspace) -> SavedRun | None:
         raise StateRefused(workspace.output, f"{path} is missing") from None
     except (OSError, ValueError, KeyError, TypeError, AttributeError) as error:
         raise StateRefused(workspace.output, f"{path} cannot be read: {error}") from error
-    if content["contracts"] not in {_contracts(), *map(_contracts, finished())}:
+    if content["contracts"] not in map(_contracts, (newest_name(), *finished())):
         raise StateRefused(workspace.output, "it was made by a version with other contracts")
     if not (state / "postgres" / "PG_VERSION").exists():
         raise StateRefused(workspace.output, f"there is no database in {state / 'postgres'}")
@@ -163,13 +163,13 @@ def _records(workspace: Workspace) -> Path:
     return workspace.state / "deployments"
 
 
-def _contracts(release: str | None = None) -> str:
-    """Hash the ABIs of all contracts in a release (default: the newest)."""
-    return to_hex(keccak256(json.dumps(raw_abis(release), sort_keys=True).encode()))
+def _contracts(release: str) -> str:
+    """Hash the ABIs of all contracts in a release."""
+    return to_hex(keccak256(json.dumps(released_abis(release), sort_keys=True).encode()))
 
 
 def _write(workspace: Workspace, cluster: dict[str, Any] | None) -> None:
-    content = {"format": FORMAT, "contracts": _contracts(), "cluster": cluster}
+    content = {"format": FORMAT, "contracts": _contracts(newest_name()), "cluster": cluster}
     _replace(workspace.state / _FILE, content)
 
 

@@ -98,8 +98,8 @@ class Life:
         self._waiting: list[PlannedCall] = []
         """The transactions queued for the next block."""
         self._votes: list[HolderVote] = []
-        self._dismissed_usd6: int | None = None
-        """The amount that the first operator had withdrawn when it was replaced."""
+        self._is_replaced = False
+        """Whether the first operator was replaced."""
         self._refinanced_usd6 = 0
         self._prepayments = 0
 
@@ -135,13 +135,15 @@ class Life:
         for day in range(days):
             if day:
                 self._mine()
+            if day == days - 1 and self._auction_month == month - 1:
+                self._call_last()
             self._report(_HOURS, month)
             self._now += DAY_SECONDS
             for vote in self._votes:
                 if vote.expected.month == month:
                     self._waiting += vote.calls_on(day + 1)
             if replacement and day + 1 == ACT_DAY:
-                self._replace_operator(replacement)
+                self._replace_operator(replacement, month)
             self._on_day(month)
 
     def _mine(self) -> None:
@@ -242,12 +244,11 @@ class Life:
             self._waiting += self._offered.consent([SPONSOR], *args, agreed=False)
         return calls
 
-    def _replace_operator(self, calls: Sequence[VehicleCall]) -> None:
-        """Replace the operator. The old one first withdraws its earnings, which would otherwise go
-        to its successor."""
-        self._dismissed_usd6 = self._model.operator_earned
-        if self._dismissed_usd6:
-            self._waiting.append(self._withdrawal(OPERATOR))
+    def _replace_operator(self, calls: Sequence[VehicleCall], month: int) -> None:
+        """Replace the operator. The old one keeps the pay for its hours."""
+        plan = self._plan
+        self._is_replaced = True
+        self._model.replace_operator(plan.energy_wh(month), plan.gpus if plan.is_down(month) else 0)
         self._waiting += [self._offered.act(*args) for args in calls]
 
     def _withdrawal(self, operator: Account) -> PlannedCall:
@@ -354,6 +355,12 @@ class Life:
         [found] = self._offered.chain.read((auction, "floorUsd6", ()))
         self._check.equal(f"month {result.number}", {"the floor": (found, floor)})
 
+    def _call_last(self) -> None:
+        """Make the last call a day before the auction ends, if a bid has reached its floor."""
+        if self._plan.bid_usd6 >= self._floors[-1]:
+            last_call = call(ANYONE.address, self._offered.auction, "callLast")
+            self._offered.chain.at(self._now + 1, [last_call])
+
     def _sell(self, month: int) -> None:
         """Close the auction one second after the payday."""
         self._now += 1
@@ -378,7 +385,7 @@ class Life:
         has_bid = bool(self._floors) and self._plan.bid_usd6 >= self._floors[-1]
         self._check.final_balances(
             now=self._now,
-            dismissed_usd6=self._dismissed_usd6,
+            is_replaced=self._is_replaced,
             has_bid=has_bid,
             is_sold=self._sale is not None,
         )
@@ -391,9 +398,10 @@ class Life:
         model = self._model
         platform = self._platform
         owners = [investor.account.address for investor in offered.investors]
-        if model.operator_earned > (self._dismissed_usd6 or 0):
-            operator = OPERATOR if self._dismissed_usd6 is None else NEW_OPERATOR
-            self._waiting.append(self._withdrawal(operator))
+        if model.former_operator:
+            self._waiting.append(self._withdrawal(OPERATOR))
+        if model.sitting_operator_earned:
+            self._waiting.append(self._withdrawal(NEW_OPERATOR if self._is_replaced else OPERATOR))
         bidders = (*RIVALS, BUYER) if self._floors else ()
         for bidder in bidders:
             [refund] = offered.chain.read((offered.auction, "refundableUsd6", (bidder.address,)))
@@ -451,7 +459,7 @@ class Life:
             reports=model.hours,
             seconds=time.monotonic() - self._started,
             votes=votes,
-            dismissed_operator=self._dismissed_usd6,
+            dismissed_operator=model.former_operator if self._is_replaced else None,
             refinanced=self._refinanced_usd6,
             floors=tuple(self._floors),
         )

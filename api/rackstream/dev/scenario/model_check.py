@@ -232,18 +232,16 @@ class ModelCheck:
         self.equal(f"month {expected.month}", figures)
         return expected
 
-    def final_balances(
-        self, *, now: int, dismissed_usd6: int | None, has_bid: bool, is_sold: bool
-    ) -> None:
+    def final_balances(self, *, now: int, is_replaced: bool, has_bid: bool, is_sold: bool) -> None:
         """Check the final balances of wallets and contracts, and the loans' debts, against the
-        model. `dismissed_usd6` is the amount that a replaced operator withdrew. `has_bid` says
+        model. `is_replaced` says whether the first operator was replaced, and `has_bid` says
         whether the buyer has bid in the last auction."""
         offered = self._offered
         model = self._model
         platform = offered.platform
-        earned = model.operator_earned
+        earned = model.former_operator + model.sitting_operator_earned
         bid = self._plan.bid_usd6
-        to_first_operator = earned if dismissed_usd6 is None else dismissed_usd6
+        to_first_operator = model.former_operator if is_replaced else earned
         kept = model.reserve + model.undistributed + model.operator - earned
         bid_paid = bid if has_bid else 0
         bid_in_escrow = 0 if is_sold else bid_paid

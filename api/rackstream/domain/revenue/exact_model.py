@@ -8,6 +8,7 @@ Unlike the contracts, it can keep a reserve for operating cost and debt service 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
+from copy import copy
 from dataclasses import dataclass, field, replace
 from typing import Final, NamedTuple
 
@@ -142,6 +143,10 @@ class LifeModel:
     available_gpu_seconds: int = 0
     received: int = 0
     operator: int = 0
+    former_cost: int = 0
+    """The cost of a replaced operator's hours."""
+    former_operator: int = 0
+    """The part of `operator` that is set aside for that cost."""
     lenders: int = 0
     reserve: int = 0
     reserve_carry: int = 0
@@ -184,8 +189,22 @@ class LifeModel:
 
     @property
     def operator_earned(self) -> int:
-        """The total that the operator can withdraw for reported hours, rounded down."""
+        """The total that all operators can withdraw for reported hours, rounded down."""
         return min(self.operator, self._reported_cost() // COST_SCALE)
+
+    def replace_operator(self, energy_wh: int, down_gpus: int) -> None:
+        """End the operator's term with the next hour, whose report will have these figures. That
+        report must come before the next distribution."""
+        ended = copy(self)
+        ended.report(1, energy_wh, down_gpus)
+        self.former_cost = ended._reported_cost() // COST_SCALE
+        self.former_operator = ended.operator_earned
+
+    @property
+    def sitting_operator_earned(self) -> int:
+        """The total that the operator in office can withdraw for its own reported hours."""
+        cost = self._reported_cost() // COST_SCALE - self.former_cost
+        return min(self.operator - self.former_operator, cost)
 
     def operator_due(self, now: int) -> int:
         """Return the operator's cost up to `now`, rounded up. For the time that has no report yet,
@@ -222,6 +241,9 @@ class LifeModel:
         if has_ended:
             self.reserve = 0
         self.operator = min(self.operator_due(now), self.operator + self.undistributed)
+        # The hours of the operator in office are covered first.
+        unpaid = self.operator_due(now) - self.operator
+        self.former_operator = max(self.former_operator, self.former_cost - unpaid)
         for loan in self.loans:
             taken = min(self.undistributed, max(0, loan.due(now) - loan.assigned))
             loan.assigned += taken

@@ -77,10 +77,13 @@ async def bid(run: Run, cluster_id: int, amount: int, again: bool) -> None:
 async def close(run: Run, cluster_id: int) -> None:
     """Sell the cluster to the highest bidder once bidding has ended. Keepers do this too.
 
-    If bidding ended more than 14 days ago, this ends the auction without a sale.
+    A forced sale takes two runs. The first makes the last call, from the last day of bidding on.
+    The second closes the sale, one to four days later. If nobody acts for 14 days after bidding has
+    ended, this ends the auction without a sale.
     """
     from rackstream.features.auctions import messages, plans
     from rackstream.features.auctions.reader import read_sale
+    from rackstream.formatting import utc
     from rackstream.types import EPOCH_SECONDS
 
     platform = run.platform
@@ -89,6 +92,9 @@ async def close(run: Run, cluster_id: int) -> None:
     sale, block = await read_sale(platform, cluster_id)
     if sent and sale.lower_floor_until(block.time):
         run.say(messages.describe_stage(sale, block.time))
+    if sale.schedule.is_called(block.time):
+        start = utc(sale.schedule.next_step_from(block.time))
+        run.say(f"Keepers close it. Or run `rackstream auction close {cluster_id}` from {start}.")
     if last_epoch := (await platform.cluster(cluster_id)).last_epoch:
         income = await platform.waterfall.state(cluster_id)
         if note := messages.describe_reserve(income, (last_epoch + 1) * EPOCH_SECONDS):

@@ -6,7 +6,8 @@ from collections.abc import Iterator
 
 from rackstream.chain.contracts import DecodedEvent
 from rackstream.chain.views import WaterfallState
-from rackstream.features.auctions.reader import CLOSING_SECONDS, Appraisal, Sale, Stage
+from rackstream.features.auctions.reader import Appraisal, Sale, Stage
+from rackstream.features.auctions.schedule import CALL_CLOSING_SECONDS
 from rackstream.features.auctions.waiting import MIN_USD6, WaitingMoney
 from rackstream.features.loans.reader.vehicles import PriceDivision
 from rackstream.features.prepayments.messages import describe_for_bidder
@@ -33,9 +34,28 @@ def describe_stage(sale: Sale, now: int) -> str:
         if lot.facility
         else "The cluster is being sold by consent."
     )
-    if stage is Stage.BIDDING:
-        return f"{reason} Bidding ends {utc(lot.ends_at)}."
-    return f"{reason} Bidding has ended. It must close by {utc(lot.ends_at + CLOSING_SECONDS)}."
+    bidding = f"Bidding ends {utc(lot.ends_at)}." if now < lot.ends_at else "Bidding has ended."
+    return f"{reason} {bidding} {describe_next_step(sale, now)}".rstrip()
+
+
+def describe_next_step(sale: Sale, now: int) -> str:
+    """Say what somebody must do to complete a sale, and when. Empty if only bids matter so far."""
+    if not sale.can_sell(now):
+        return ""
+    schedule = sale.schedule
+    start = schedule.next_step_from(now)
+    until = utc(schedule.next_step_until(now))
+    when = f"between {utc(start)} and {until}" if now < start else f"by {until}"
+    if schedule.needs_call(now):
+        return (
+            f"Somebody must make the last call {when}. It leaves a day to bid or to cure the"
+            " default, and then three days to close the sale."
+        )
+    if schedule.is_called(now):
+        is_final = schedule.next_step_until(now) == schedule.lapses_at
+        otherwise = "it lapses" if is_final else "it needs another call"
+        return f"The last call was made. Somebody must close the sale {when}, or {otherwise}."
+    return "" if now < start else f"It must close {when}."
 
 
 def _lower_floor(sale: Sale, now: int) -> str:
@@ -161,6 +181,12 @@ def describe_outcome(event: DecodedEvent) -> str:
         case "BidPlaced":
             return (
                 f"You lead with {price(fields['bidUsd6'])}. Bidding ends {utc(fields['endsAt'])}."
+            )
+        case "LastCallMade":
+            start = fields["closesFromAt"]
+            return (
+                "The last call is made. Nothing is sold yet: close the auction between"
+                f" {utc(start)} and {utc(start + CALL_CLOSING_SECONDS)}."
             )
         case "AuctionClosed":
             return f"The cluster is sold to {fields['buyer']} for {price(fields['priceUsd6'])}."

@@ -23,9 +23,17 @@ from rackstream.types import DAY_SECONDS, Address
 
 _BINDING: Final = (
     "You pay the whole bid now, and cannot take it back while it leads. You can withdraw it if you"
-    " are outbid, or if the auction has not closed 14 days after its end."
+    " are outbid, or if the auction is not closed in time: at most 18 days after its end."
 )
 _ENFORCED: Final = "Once no loan is in default, anybody can end the auction without a sale."
+_LAST_CALL: Final = (
+    "This sells nothing yet. For one more day, anybody can bid or cure the default. Then somebody"
+    " must close the auction within three days."
+)
+_NEEDS_CALL: Final = (
+    "The sale takes two more transactions: a last call from the last day of bidding on, and the"
+    " closing one to four days later. Keepers send both, and so does `rackstream auction close`."
+)
 
 
 class BidRefused(Conflict):
@@ -76,6 +84,7 @@ async def enforce(
             *await _terms(platform, sale, bid_usd6, await sale.vehicle.read("prospectus")),
             "The cluster is then retired, and debt that the price does not cover stays unpaid.",
             _ENFORCED,
+            *([] if await auction.last_call_ends_at() is None else [_NEEDS_CALL]),
         ],
         invests_in=[cluster_id],
         title=f"Force the sale, with a bid of {price(bid_usd6)}",
@@ -134,7 +143,8 @@ async def bid(platform: Platform, bidder: Address, cluster_id: int, bid_usd6: in
 
 
 async def close(platform: Platform, sender: Address, cluster_id: int) -> Plan:
-    """Plan to sell to the top bidder, or to end the auction unsold. Raises NotFound, BidRefused."""
+    """Plan the next step that ends an auction: the last call of a forced sale, the sale to the top
+    bidder, or the end without a sale. Raises NotFound, BidRefused."""
     sale, _ = await read_sale(platform, cluster_id)
     now = await platform.now()
     if sale.lot is None:
@@ -142,12 +152,14 @@ async def close(platform: Platform, sender: Address, cluster_id: int) -> Plan:
     step = ending(sale, now)
     if step is None:
         raise _refusal("the auction cannot be closed yet", sale, now)
-    terms = []
-    if sale.stage(now) is Stage.CLOSING and sale.division is not None:
-        terms.append(f"The cluster is retired. The price pays {describe_division(sale.division)}.")
-        reasons = own_cure(sale), low_bid(sale) or await pause(platform)
-        terms += [grave_risk(f"{reason}.") for reason in reasons if reason]
-    return Plan.of(step, terms=terms)
+    if not sale.can_sell(now) or sale.division is None:
+        return Plan.of(step)
+    reasons = own_cure(sale), low_bid(sale) or await pause(platform)
+    risks = [grave_risk(f"{reason}.") for reason in reasons if reason]
+    if sale.is_call_due(now):
+        return Plan.of(step, terms=[_LAST_CALL, *risks], title="Make the last call")
+    outcome = f"The cluster is retired. The price pays {describe_division(sale.division)}."
+    return Plan.of(step, terms=[outcome, *risks])
 
 
 def own_cure(sale: Sale) -> str | None:
@@ -186,10 +198,14 @@ async def pause(platform: Platform) -> str | None:
 
 
 def ending(sale: Sale, now: int) -> Step | None:
-    """Return the step that closes or expires the running auction; None while bidding is open."""
+    """Return the step that makes the last call of the running auction, closes it or expires it.
+    None if none of them is possible yet."""
     lot = sale.lot
     stage = sale.stage(now)
     name = f"cluster {sale.cluster_id}"
+    if sale.is_call_due(now):
+        text = f"Make the last call in the auction of {name}."
+        return sale.auction.step("callLast", text=text, skip_on="Auction_TooEarly")
     if lot is not None and stage is Stage.CLOSING:
         text = f"Sell {name} to {lot.bidder} for {price(lot.bid_usd6)}."
         return sale.auction.step("close", text=text, skip_on="Auction_NotRunning")

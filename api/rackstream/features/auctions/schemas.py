@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Literal
+
 from pydantic import Field
 
 from rackstream.chain.views import Block
@@ -19,6 +21,11 @@ class ClusterBid(Row):
 
 class RunningAuction(Model):
     ends_at: int = Field(description="When bidding ends, in Unix seconds. A late bid extends it.")
+    next_step: Literal["last-call", "close"] = Field(
+        description="What the sale needs next. A forced sale closes only after a last call."
+    )
+    next_step_from: int = Field(description="When that step becomes possible, in Unix seconds.")
+    next_step_until: int = Field(description="The deadline of that step, in Unix seconds.")
     min_bid_usd6: Usd6Amount
     enforced_loan: Account | None = Field(
         description="The defaulted loan whose lenders forced this sale. Null if the parties agreed"
@@ -102,7 +109,12 @@ def auction_answer(block: Block, cluster_id: int, sale: Sale | None) -> AuctionA
     running = None
     if lot is not None:
         running = RunningAuction.from_record(
-            lot, min_bid_usd6=sale.min_bid_usd6, enforced_loan=lot.facility
+            lot,
+            next_step="last-call" if sale.schedule.needs_call(block.time) else "close",
+            next_step_from=sale.schedule.next_step_from(block.time),
+            next_step_until=sale.schedule.next_step_until(block.time),
+            min_bid_usd6=sale.min_bid_usd6,
+            enforced_loan=lot.facility,
         )
     return AuctionAnswer.from_record(
         sale,

@@ -3,12 +3,13 @@
 | task | due when |
 |---|---|
 | distribute waiting money | a forced auction is about to close, or that money could end it |
-| close an auction | bidding is over, unless it is held back: see below |
-| expire it | no bid met the floor, the default was cured, or bidding ended 14 days ago |
+| make the last call | a forced auction has a bid at its floor, and at most a day of bidding left |
+| close an auction | bidding is over, also after the last call |
+| expire it | no bid met the floor, the default was cured, or nobody closed it in time |
 | return a bid | the auction is over; until then, an outbid bidder can reuse the money |
 
-Closing is held back while waiting money could cure the default, the bid is far below book value, or
-income is paused.
+The call and the closing are held back while waiting money could cure the default, the bid is far
+below book value, or income is paused.
 """
 
 from __future__ import annotations
@@ -67,7 +68,8 @@ class AuctionTasks(TaskFinder):
         if sale is None:
             return []
         self._ends_at.labels(cluster_id).set(sale.lot.ends_at if sale.lot else 0)
-        is_closing = sale.stage(block.time) is Stage.CLOSING
+        is_call_due = sale.is_call_due(block.time)
+        is_closing = is_call_due or sale.stage(block.time) is Stage.CLOSING
         moves = _moves(sale, block) if is_closing or own_cure(sale) else []
         held = is_closing and await self._reason_to_wait(sale, has_moves=bool(moves))
         self._held.labels(cluster_id).set(bool(held))
@@ -84,6 +86,8 @@ class AuctionTasks(TaskFinder):
             warnings.append(f"cluster {cluster_id}: the keeper does not close this auction: {held}")
             return moves
         step = ending(sale, block.time)
+        if step and is_call_due:
+            return [*moves, Task(f"last-call/{name}/{sale.schedule.call_ends_at}", step)]
         verb = "close" if is_closing else "expire"
         delay = _MOVING_SECONDS if moves else 0
         return [*moves, Task(f"{verb}-auction/{name}", step, delay)] if step else moves

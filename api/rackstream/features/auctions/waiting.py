@@ -206,8 +206,8 @@ class WaitingReader:
     async def _unpaid_costs(
         self, block: Block, cluster_id: ClusterId, state: WaterfallState
     ) -> int:
-        """Before its first income or distribution, the waterfall reports no cost. The highest
-        possible cost stands in for it then."""
+        """A Waterfall before release 0.9.0 reports no cost until its first income or distribution.
+        The highest possible cost stands in for it then."""
         if state.received or state.operator_shortfall:
             return state.operator_shortfall
         registry = self._platform.registry

@@ -105,6 +105,13 @@ class Auction(Contract):
         except ContractReverted:
             return None
 
+    async def last_call_ends_at(self, *, block: At = "latest") -> int | None:
+        """Read when the newest last call's day ends. Return None before release 0.9.0."""
+        try:
+            return await self.read("lastCallEndsAt", block=block)
+        except ContractReverted:
+            return None
+
     async def refundable_usd6(self, bidder: Address, *, block: At = "latest") -> int:
         return int(await self.read("refundableUsd6", bidder, block=block))
 

@@ -18,6 +18,7 @@ REVERTS: Final[Reverts] = {
         "The amount is {amountUsd6}, but the cluster can receive at most {limit:usd} more."
     ),
     "Waterfall_UnsupportedStablecoin": _DECIMALS,
+    "Waterfall_DaysOutOfRange": "Income can be spread over 1 to {limit} days, not {dayCount}.",
     "Waterfall_NothingToWithdraw": "Cluster {clusterId} has nothing to pay to {account} now.",
     "Waterfall_ReserveTooSmall": (
         "The amount is {amountUsd6}, but the reserve holds only {limit:usd}."

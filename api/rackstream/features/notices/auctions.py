@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from rackstream.features.auctions.messages import (
+    describe_next_step,
     describe_per_share,
 )
 from rackstream.features.auctions.plans import ending
-from rackstream.features.auctions.reader import CLOSING_SECONDS, Sale, Stage
+from rackstream.features.auctions.reader import Sale, Stage
 from rackstream.features.clusters.reader.blocks import ClusterReading
 from rackstream.features.loans.messages.loans import describe_unpaid
 from rackstream.features.loans.reader.loans import LoansReading
@@ -29,8 +30,19 @@ from rackstream.types import Address
 
 def _next_step(sale: Sale, now: int) -> Action:
     if ending(sale, now):
-        return see(sale.cluster_id, "Close the auction", "/auction", "auction close")
+        label = "Make the last call" if sale.is_call_due(now) else "Close the auction"
+        return see(sale.cluster_id, label, "/auction", "auction close")
     return see(sale.cluster_id, "See the bids", "/auction", "auction view")
+
+
+def _due_step(sale: Sale, now: int) -> str:
+    """Name what has last happened towards the closing. Each last call starts these steps anew."""
+    call = sale.schedule.call_ends_at
+    if sale.is_call_due(now):
+        return f"call-{call}"
+    if sale.stage(now) is Stage.CLOSING:
+        return f"close-{call}" if call else "close"
+    return f"called-{call}" if sale.can_sell(now) and sale.schedule.is_called(now) else ""
 
 
 def _per_share(cluster: ClusterReading, division: PriceDivision) -> str:
@@ -90,11 +102,11 @@ def _running(
     bid = dollars(sale.bids[0].amount_usd6)
     supply = cluster.share.supply if cluster.share else 0
     until = f" until {utc(ends)}"
-    closing = ""
     if sale.stage(now) is Stage.CLOSING:
-        ends += CLOSING_SECONDS
+        ends = sale.schedule.next_step_until(now)
         until = ", and bidding has ended"
-        closing = f" The sale lapses unless somebody closes the auction by {utc(ends)}."
+    step = _due_step(sale, now)
+    closing = f" {describe_next_step(sale, now)}" if step else ""
     outcome = f"and the leading bid of {bid} would leave holders {_per_share(cluster, division)}"
     if kept_usd6 := sale.prepaid.unearned_usd6 - sale.prepaid.refundable_usd6:
         most = dollars(kept_usd6 * UNIT // (supply or 1))
@@ -116,7 +128,7 @@ def _running(
         deadline=ends,
         since=since,
         key=sale.number,
-        step="close" if closing else "",
+        step=step,
     )
 
 
@@ -135,7 +147,9 @@ def bid_notices(sale: Sale, bidder: Address, now: int) -> Iterator[Notice]:
             yield Notice(Kind.LAPSED_BID, INFO, cluster_id, text, action, key=key)
     elif rank == 0:
         text = f"The auction holds your {dollars(usd6)} until it ends, or somebody bids more."
-        yield Notice(Kind.LEADING_BID, INFO, cluster_id, text, action, key=key)
+        text = f"{text} {describe_next_step(sale, now)}".rstrip()
+        step = _due_step(sale, now)
+        yield Notice(Kind.LEADING_BID, INFO, cluster_id, text, action, key=key, step=step)
     elif sale.stage(now) is Stage.BIDDING:
         ends = sale.lot.ends_at
         since = sale.bids[rank - 1].at

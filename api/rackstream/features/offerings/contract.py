@@ -13,6 +13,7 @@ from typing import Final
 from rackstream.chain.abi import record_of
 from rackstream.chain.contracts import ZERO_ADDRESS, At, Contract
 from rackstream.chain.platform import Platform
+from rackstream.errors import ContractReverted
 from rackstream.types import DAY_SECONDS, Address
 
 CREATION_EVENTS: Final = {
@@ -160,6 +161,13 @@ class Vehicle(Contract):
     """Client for the contract that issues an offered cluster's shares (IVehicle.sol)."""
 
     ABI = "Vehicle"
+
+    async def is_payee_changing(self) -> bool:
+        """Whether money is held back for a new payee. Only releases 0.4.0 to 0.8.0 can tell."""
+        try:
+            return await self.read("isPayeeChanging")
+        except ContractReverted:
+            return False
 
     async def sponsor(self, *, block: At = "latest") -> Address:
         return Address(await self.read("sponsor", block=block))

@@ -16,6 +16,7 @@ from rackstream.chain.platform import Platform
 from rackstream.errors import ContractReverted
 from rackstream.features.offerings.contract import Offering
 from rackstream.features.offerings.promises import OLDER_RELEASES
+from rackstream.features.platform.known_issues import blocks_everywhere
 from rackstream.types import Address
 
 
@@ -35,6 +36,8 @@ async def freeze_step(platform: Platform, cluster_id: int, account: Address) -> 
     """Build the step that freezes a lost wallet before the wallet is paid. The step applies to
     `account`, or to its newest successor if `account` was replaced. Returns None if that wallet is
     not lost, or if it has been frozen as a lost wallet before."""
+    if not blocks_everywhere(platform):
+        return None
     if await platform.identity.read("canSend", account, block=NEXT_BLOCK):
         return None
     share = await platform.share(cluster_id)
@@ -55,6 +58,8 @@ async def freeze_steps(
     platform: Platform, cluster_id: int, accounts: Iterable[Address]
 ) -> dict[Address, Step]:
     """Find those of many accounts that have a `freeze_step`."""
+    if not blocks_everywhere(platform):
+        return {}
     can_send = await read_each(platform.identity, "canSend", of=accounts, block=NEXT_BLOCK)
     return {
         account: step

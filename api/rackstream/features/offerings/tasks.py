@@ -51,6 +51,7 @@ from rackstream.features.offerings.lost_wallets import (
 )
 from rackstream.features.offerings.reader.offerings import OfferingReader, unless_broken
 from rackstream.features.offerings.reader.pending_calls import PendingCallReader, pending_payee
+from rackstream.features.platform.known_issues import blocks_everywhere
 from rackstream.kit.tasks import ClusterTaskFinder, Task, TaskContext, TaskFinder
 from rackstream.types import DAY_SECONDS, Address, ClusterId, Epoch
 
@@ -140,8 +141,7 @@ class OfferingTasks(ClusterTaskFinder):
             tests = await self._acceptance(vehicle, block.time)
         if (payments or tests) and pending_payee(await self._pending.read(vehicle, block.number)):
             # The Vehicle itself withholds the payment, so test now: a later test may end too late.
-            is_held = await governance_of(vehicle) and await vehicle.read("isPayeeChanging")
-            if not is_held:
+            if not await vehicle.is_payee_changing():
                 return []
             payments = []
         return payments + tests + await self._delivery(vehicle, state, totals)
@@ -196,6 +196,8 @@ class LostWalletTasks(TaskFinder):
 
     async def search(self, block: Block) -> list[Task]:
         platform = self.platform
+        if not blocks_everywhere(platform):
+            return []
         if self._blocked is None:
             start = platform.block_of("IdentityRegistry")
             self._blocked = FollowedEvents(platform.identity, ["WalletBlocked"], start)

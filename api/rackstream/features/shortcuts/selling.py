@@ -250,17 +250,23 @@ class _Seller:
         await act(sponsor, votes.execute, cluster_id, proposal.hex_id)
 
     async def _finish_auction(self) -> Sale:
-        """Bid if the price is high enough, wait for the auction's end, and close it."""
+        """Bid if the price is high enough, make a forced sale's last call, and close it."""
         sale, _ = await read_sale(self.platform, self.cluster_id)
-        if sale.stage(await self.platform.now()) is Stage.BIDDING:
-            if await self._can_win(sale) and sale.bids[0].amount_usd6 != self.price_usd6:
-                await self.parties.top_up(_BUYER, self.price_usd6)
-                await self.parties.act(_BUYER, auctions.bid, self.cluster_id, self.price_usd6)
-            if lot := await sale.auction.lot():
-                await self.days.wait_until(lot.ends_at)
-        await self.parties.act(_BUYER, auctions.close, self.cluster_id)
-        sale, _ = await read_sale(self.platform, self.cluster_id)
-        return sale
+        is_open = sale.stage(await self.platform.now()) is Stage.BIDDING
+        if is_open and await self._can_win(sale) and sale.bids[0].amount_usd6 != self.price_usd6:
+            await self.parties.top_up(_BUYER, self.price_usd6)
+            await self.parties.act(_BUYER, auctions.bid, self.cluster_id, self.price_usd6)
+        while True:
+            sale, _ = await read_sale(self.platform, self.cluster_id)
+            now = await self.platform.now()
+            if sale.lot is None:
+                return sale
+            if auctions.ending(sale, now):
+                await self.parties.act(_BUYER, auctions.close, self.cluster_id)
+            elif sale.can_sell(now):
+                await self.days.wait_until(sale.schedule.next_step_from(now))
+            else:
+                await self.days.wait_until(sale.lot.ends_at)
 
     async def wind_down(self) -> sale_report.LastDistribution:
         """Pay out everything that the retired cluster still holds."""

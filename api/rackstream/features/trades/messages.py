@@ -45,6 +45,9 @@ REVERTS: Final[Reverts] = {
     "OfferBook_OutOfRange": lambda error: _out_of_range(**error),
     "OfferBook_NotOpen": lambda error: _offer_is_gone(error["offerId"], "was taken or cancelled"),
     "OfferBook_Expired": lambda error: _offer_is_gone(error["offerId"], "has expired"),
+    "OfferBook_AuctionSince": lambda error: _offer_is_gone(
+        error["offerId"], "has lapsed, because an auction of its cluster has opened or ended since"
+    ),
     "OfferBook_NotEnoughLeft": (
         "The offer has fewer shares left than you asked for. Somebody may have traded first."
     ),

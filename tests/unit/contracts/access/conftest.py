@@ -11,7 +11,7 @@ from ape.contracts import ContractInstance
 
 from rackstream.chain import roles
 from tests.support.contracts.scenario import Scenario
-from tests.support.contracts.system import System, force_role, lift_replacement_notice
+from tests.support.contracts.system import System, force_role
 
 
 @dataclass(frozen=True)
@@ -84,8 +84,7 @@ def system_holders(
     arbiter: AccountAPI,
     system: System,
 ) -> Iterator[dict[int, str]]:
-    """Who holds each power over the system, as it is deployed. Only the notice is lifted."""
-    lift_replacement_notice(system, admin, registrar)
+    """Who holds each power over the system, as it is deployed."""
     role = roles.REPORTER_REGISTRY_ROLE
     force_role(system, role, oracle_admin, is_held=False)
     yield {
@@ -97,7 +96,6 @@ def system_holders(
         roles.ORACLE_ADMIN_ROLE: oracle_admin.address,
         roles.ARBITER_ROLE: arbiter.address,
         roles.CLUSTER_REGISTRY_ROLE: system.registry.address,
-        roles.ENFORCEMENT_ROLE: system.enforcement.address,
         role: system.reporter_registry.address,
         roles.DISPUTES_ROLE: system.disputes.address,
     }

@@ -34,6 +34,9 @@ ABSTRACT = {
     "Authorised",
     "HoldingRules",
     "InflowPausable",
+    "WaterfallCosts",
+    "WaterfallOperators",
+    "WaterfallTranches",
     "PaymentAccounts",
     "PaymentChannels",
     "ShareBase",
@@ -62,7 +65,7 @@ def test_powers__python_constants__equal_those_in_solidity():
     cluster = re.findall(r"uint32 internal constant (\w+) = (\d+);", source)
 
     # The counts guard against a pattern that misses constants.
-    assert len(system) == 11
+    assert len(system) == 10
     assert len(cluster) == 4
     assert {name: getattr(roles, name) for name, _ in system} == {
         name: int(number) << 32 for name, number in system

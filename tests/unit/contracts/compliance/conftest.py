@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 import pytest
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
-from rackstream.chain import roles
 from tests.support.chain import built
 from tests.support.contracts.compliance import (
     NEWCOMER,
@@ -17,7 +14,6 @@ from tests.support.contracts.compliance import (
     LimitedShare,
 )
 from tests.support.contracts.scenario import Scenario, investor_id
-from tests.support.contracts.system import System, force_role
 
 
 @pytest.fixture(scope="module")
@@ -40,16 +36,3 @@ def two_investors(
     scenario.attest(NEWCOMER, investorId=investor_id(3))
     limited_share.issue(holder, 100)
     limited_share.issue(other_holder, 100)
-
-
-@pytest.fixture
-def block(
-    system: System, identity: ContractInstance, keeper: AccountAPI
-) -> Callable[[AccountAPI | str], None]:
-    """Block a wallet, by an account that holds the role of the Enforcement contract."""
-    force_role(system, roles.ENFORCEMENT_ROLE, keeper)
-
-    def block_wallet(wallet: AccountAPI | str) -> None:
-        identity.blockWallet(wallet, sender=keeper)
-
-    return block_wallet

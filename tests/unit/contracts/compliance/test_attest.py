@@ -2,7 +2,7 @@
 
 Branches: fields (wallet, investor, country, class, times) × provider (holds the role or not)
 × signature (of this attestation, by this provider, in this domain) × what the registry knows of the
-wallet (nothing, older, newer, revoked, blocked, of another investor) and of the investor (revoked,
+wallet (nothing, older, newer, revoked, of another investor) and of the investor (revoked,
 as many wallets as allowed).
 """
 
@@ -306,22 +306,6 @@ def test_attest__wallet_once_of_another_investor__refused(
         investorId=investor_id(2),
     )
     assert identity.walletsOf(investor_id(2)) == []
-
-
-def test_attest__blocked_wallet__refused(identity, scenario, block, holder, other_holder):
-    """Whether it was attested before or not."""
-    scenario.attest(holder, investorId=investor_id(1))
-    chain.mine(deltatime=10)
-    for wallet in (holder, other_holder):
-        block(wallet)
-        chain.mine(deltatime=10)
-        assert_attest_reverts(
-            scenario,
-            wallet,
-            identity.IdentityRegistry_WalletBlocked,
-            expected={"wallet": wallet.address},
-            investorId=investor_id(1),
-        )
 
 
 def test_attest__investor_at_the_wallet_limit__refused_even_if_one_is_revoked(

@@ -1,10 +1,9 @@
 """HoldingRules.beforeMove and refusalOf: may these shares leave here and come there, and why not.
 
     sender (not of an issue; nothing is asked of one by order)
-    ├─ blocked → ERC7943CannotSend
     └─ class locked until a later second → Locked
     receiver (not of a burn)
-    ├─ attested: never, expired, revoked → ERC7943CannotReceive; blocked → the same, named apart
+    ├─ attested: never, expired, revoked → ERC7943CannotReceive
     └─ of an excluded country: rule on, another investor → CountryExcluded
     amount 0, or both wallets of one investor → no more is asked, nothing is counted
 
@@ -40,30 +39,6 @@ INITIAL_HOLDING = 100
 
 
 # ---------------------------------------------------------------------------- sender
-
-
-def test_before_move__sender_blocked__refused(limited_share, block, holder, other_holder):
-    block(holder)
-    error = limited_share.rules.ERC7943CannotSend
-    predicted = (Refusal.SENDER_BLOCKED, NO_LIMIT)
-
-    for to, amount in ((other_holder, 1), (other_holder, 0), (SECOND_WALLET, 1), (ZERO_ADDRESS, 1)):
-        limited_share.assert_refused(holder, to, amount, predicted, error, account=holder.address)
-
-
-def test_before_move__sender_blocked_and_forced__moves(limited_share, block, holder, other_holder):
-    block(holder)
-    limited_share.move(holder, other_holder, 40, forced=True)
-    assert limited_share.token.balanceOf(holder) == INITIAL_HOLDING - 40
-
-
-def test_before_move__other_wallet_of_sender_blocked__moves(
-    limited_share, block, holder, other_holder
-):
-    block(SECOND_WALLET)
-    limited_share.move(holder, other_holder, 40)
-
-    assert limited_share.token.balanceOf(holder) == INITIAL_HOLDING - 40
 
 
 @pytest.mark.parametrize("investor_class", [1, 2, 3])
@@ -204,17 +179,6 @@ def test_before_move__senders_own_second_wallet_revoked__refused(limited_share, 
         predicted=(Refusal.RECEIVER_NOT_ATTESTED, NO_LIMIT),
         error=limited_share.rules.ERC7943CannotReceive,
         account=SECOND_WALLET,
-    )
-
-
-def test_before_move__receiver_blocked__refused_even_if_forced(limited_share, block, holder):
-    block(NEWCOMER)
-    error = limited_share.rules.ERC7943CannotReceive
-    predicted = (Refusal.RECEIVER_BLOCKED, NO_LIMIT)
-    limited_share.assert_refused(holder, NEWCOMER, 1, predicted, error, account=NEWCOMER)
-    limited_share.assert_refused(ZERO_ADDRESS, NEWCOMER, 1, predicted, error, account=NEWCOMER)
-    limited_share.assert_reverts(
-        holder, NEWCOMER, amount=1, error=error, forced=True, account=NEWCOMER
     )
 
 

@@ -356,12 +356,10 @@ def opcodes(limited_share: LimitedShare, sender: str, to: str, amount: int) -> l
     return [step["op"] for step in trace["structLogs"]]
 
 
-def test_before_move__no_limits__reads_only_three_storage_slots(
-    limited_share, holder, other_holder
-):
+def test_before_move__no_limits__reads_only_two_storage_slots(limited_share, holder, other_holder):
     """Both investors have several wallets, but without limits their balances are not needed."""
     executed = opcodes(limited_share, holder.address, other_holder.address, 1)
-    assert executed.count("SLOAD") == 3
+    assert executed.count("SLOAD") == 2
     assert executed.count("SSTORE") == 0
     assert executed.count("STATICCALL") == 0
 

@@ -1,4 +1,4 @@
-"""HoldingRules.canReceive and canSend: until the second of expiry; unless blocked."""
+"""HoldingRules.canReceive: until the second of expiry."""
 
 from __future__ import annotations
 
@@ -29,15 +29,3 @@ def test_can_receive__attested_wallet__one_storage_read(identity, scenario, hold
         "debug_traceCall", [{"to": identity.address, "data": calldata.to_0x_hex()}, "latest", {}]
     )
     assert [step["op"] for step in trace["structLogs"]].count("SLOAD") == 1
-
-
-def test_can_send__revoked_wallet__is_true_until_blocked(
-    identity, scenario, block, compliance, holder, attacker
-):
-    scenario.attest(holder)
-    identity.revokeWallet(holder, sender=compliance)
-    assert identity.canSend(holder)
-
-    block(holder)
-    assert not identity.canSend(holder)
-    assert identity.canSend(attacker)

@@ -8,8 +8,8 @@ from tests.support.contracts.scenario import investor_id
 WALLETS = [wallet_number(0xCAFE + number) for number in range(4)]
 
 
-def test_investor_holding__several_wallets__is_their_sum_including_revoked_and_blocked_ones(
-    scenario, identity, limited_share, block, compliance, holder
+def test_investor_holding__several_wallets__is_their_sum_including_revoked_ones(
+    scenario, identity, limited_share, compliance, holder
 ):
     scenario.attest(*WALLETS, investorId=investor_id(1))
     scenario.attest(holder, investorId=investor_id(2))
@@ -17,7 +17,6 @@ def test_investor_holding__several_wallets__is_their_sum_including_revoked_and_b
         limited_share.issue(wallet, amount)
     limited_share.issue(holder, 50_000)
     identity.revokeWallet(WALLETS[1], sender=compliance)
-    block(WALLETS[2])
     for wallet in WALLETS:
         assert identity.investorHolding(limited_share.token, wallet) == 1 + 10 + 100 + 1_000
     assert identity.investorHolding(limited_share.token, holder) == 50_000

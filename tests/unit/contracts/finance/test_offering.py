@@ -84,7 +84,7 @@ def test_replace_issuer__old_registry__vehicle_is_replaced_after_two_weeks(
     assert ready_at == scheduled.timestamp + 14 * DAY_SECONDS
     travel_to(ready_at)
     system.registry.replaceIssuer(*arguments, sender=registrar)
-    assert not fundraising.vehicle.isIssuer()
+    assert system.registry.issuerOf(fundraising.cluster_id) == attacker
 
 
 def _selector(error: str) -> str:

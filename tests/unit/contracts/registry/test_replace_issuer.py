@@ -7,13 +7,20 @@ import pytest
 from ape.utils import ZERO_ADDRESS
 
 from rackstream.chain import roles
-from tests.support.contracts.scenario import Scenario
-from tests.support.contracts.system import lift_replacement_notice
+from tests.support.contracts.scenario import Scenario, travel_to
 
 
-@pytest.fixture(scope="module", autouse=True)
-def _without_notice(system, admin, registrar):
-    lift_replacement_notice(system, admin, registrar)
+@pytest.fixture
+def replace_issuer(registry, authority, registrar):
+    """Returns a function that gives notice of the call, waits, and makes it."""
+
+    def replace_issuer(*arguments):
+        call = registry.replaceIssuer.encode_input(*arguments)
+        scheduled = authority.schedule(registry, call, 0, sender=registrar)
+        travel_to(scheduled.timestamp + roles.REPLACEMENT_NOTICE_SECONDS)
+        return registry.replaceIssuer(*arguments, sender=registrar)
+
+    return replace_issuer
 
 
 @pytest.fixture(scope="module")
@@ -22,9 +29,9 @@ def cluster_id(scenario: Scenario) -> int:
 
 
 def test_replace_issuer__present_issuer_named__power_passes(
-    registry, authority, registrar, issuer, other_issuer, cluster_id
+    registry, authority, replace_issuer, issuer, other_issuer, cluster_id
 ):
-    receipt = registry.replaceIssuer(cluster_id, issuer, other_issuer, sender=registrar)
+    receipt = replace_issuer(cluster_id, issuer, other_issuer)
 
     role = roles.over(roles.ISSUER, cluster_id)
     assert not authority.hasRole(role, issuer).isMember
@@ -39,7 +46,7 @@ def test_replace_issuer__present_issuer_named__power_passes(
 
 
 def test_replace_issuer__another_account_named__refused(
-    registry, registrar, issuer, other_issuer, attacker, cluster_id
+    registry, replace_issuer, issuer, other_issuer, attacker, cluster_id
 ):
     with ape.reverts(
         registry.ClusterRegistry_NotTheIssuer,
@@ -47,28 +54,28 @@ def test_replace_issuer__another_account_named__refused(
         account=attacker.address,
         issuer=issuer.address,
     ):
-        registry.replaceIssuer(cluster_id, attacker, other_issuer, sender=registrar)
+        replace_issuer(cluster_id, attacker, other_issuer)
 
 
 def test_replace_issuer__issuer_has_renounced__may_be_appointed_again(
-    registry, authority, registrar, issuer, cluster_id
+    registry, authority, replace_issuer, issuer, cluster_id
 ):
     role = roles.over(roles.ISSUER, cluster_id)
     authority.renounceRole(role, issuer, sender=issuer)
     assert not authority.hasRole(role, issuer).isMember
 
-    registry.replaceIssuer(cluster_id, issuer, issuer, sender=registrar)
+    replace_issuer(cluster_id, issuer, issuer)
 
     assert authority.hasRole(role, issuer).isMember
 
 
 def test_replace_issuer__new_issuer_is_the_zero_address__refused(
-    registry, registrar, issuer, cluster_id
+    registry, replace_issuer, issuer, cluster_id
 ):
     with ape.reverts(registry.ClusterRegistry_ZeroAddress):
-        registry.replaceIssuer(cluster_id, issuer, ZERO_ADDRESS, sender=registrar)
+        replace_issuer(cluster_id, issuer, ZERO_ADDRESS)
 
 
-def test_replace_issuer__unknown_cluster__refused(registry, registrar, issuer, other_issuer):
+def test_replace_issuer__unknown_cluster__refused(registry, replace_issuer, issuer, other_issuer):
     with ape.reverts(registry.ClusterRegistry_UnknownCluster, clusterId=999):
-        registry.replaceIssuer(999, issuer, other_issuer, sender=registrar)
+        replace_issuer(999, issuer, other_issuer)

@@ -462,15 +462,16 @@ def test_distribute__stablecoin_reenters__inner_calls_revert(deployment_with_rol
 def test_waterfall__stablecoin_calls_it_during_an_unrelated_transfer__no_reentrancy_error(
     deployment_with_roles,
 ):
-    """The control for the reentrancy test. Only `applySpec` fails: no change is scheduled."""
+    """The control for the reentrancy test. Only two calls fail: the new operator has no hours yet,
+    and no change is scheduled."""
     deployment = deployment_with_roles
     faulty_usd = deployment_with_roles.faulty_usd
     faulty_usd.call_back(Moment.BEFORE_TRANSFER, *guarded_waterfall_calls(deployment))
     faulty_usd.send(deployment.cluster.customer, faulty_usd.usd, "transfer", deployment.payee, 0)
-    *other_errors, apply_spec_error = faulty_usd.callback_errors()
+    withdrawal_error, *other_errors, apply_spec_error = faulty_usd.callback_errors()
 
-    assert other_errors == [None] * 6
-    assert apply_spec_error is not None
+    assert other_errors == [None] * 5
+    assert {withdrawal_error, apply_spec_error}.isdisjoint({None, REENTRANT})
     assert (
         apply_spec_error[:4] == error("Waterfall_NoSpecToApply(uint32,uint32,uint32)", 0, 0, 0)[:4]
     )

@@ -135,15 +135,16 @@ def test_execute_order__transfer_of_more_than_is_frozen_by_then__refused(
 
 
 def test_execute_order__transfer_above_the_balance__refused(enforced_cluster, holder, other_holder):
+    order_id = enforced_cluster.propose_transfer(holder, other_holder, HOLDER_SHARES)
+    enforced_cluster.share.transfer(other_holder, 1, sender=holder)
     enforced_cluster.freeze(holder, ALL)
-    order_id = enforced_cluster.propose_transfer(holder, other_holder, HOLDER_SHARES + 1)
     enforced_cluster.confirm_and_wait(order_id)
 
     with reverts_in_inner_call(
         enforced_cluster.share.ERC20InsufficientBalance,
         sender=holder.address,
-        balance=HOLDER_SHARES,
-        needed=HOLDER_SHARES + 1,
+        balance=HOLDER_SHARES - 1,
+        needed=HOLDER_SHARES,
     ):
         execute(enforced_cluster, order_id, by=enforced_cluster.agent)
 
@@ -253,9 +254,7 @@ def test_execute_order__recovery__blocks_the_lost_wallet_in_this_share_only(
     order_id = enforced_cluster.propose_recovery(holder, replacement)
     enforced_cluster.confirm_and_wait(order_id)
 
-    receipt = enforced_cluster.enforcement.executeOrder(order_id, sender=replacement)
-
-    assert receipt.decode_logs(identity.WalletBlocked) == []
+    enforced_cluster.enforcement.executeOrder(order_id, sender=replacement)
 
     # The lost wallet is blocked in this share, but can still send `other_share`.
     assert identity.canReceive(holder)

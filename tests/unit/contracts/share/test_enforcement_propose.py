@@ -103,12 +103,14 @@ def test_propose_forced_transfer__same_wallet_or_zero_address__refused(enforced_
             enforced_cluster.propose_transfer(owner, to, 1)
 
 
-@pytest.mark.parametrize("amount", [0, SUPPLY + 1, 2**64, 2**64 + 1, UINT256_MAX])
-def test_propose_forced_transfer__of_nothing_or_more_than_all_shares__refused(
+@pytest.mark.parametrize("amount", [0, HOLDER_SHARES + 1, 2**64, 2**64 + 1, UINT256_MAX])
+def test_propose_forced_transfer__of_nothing_or_more_than_the_owner_holds__refused(
     enforced_cluster, holder, other_holder, amount
 ):
     with ape.reverts(
-        enforced_cluster.enforcement.Enforcement_AmountOutOfRange, amount=amount, limit=SUPPLY
+        enforced_cluster.enforcement.Enforcement_AmountOutOfRange,
+        amount=amount,
+        limit=HOLDER_SHARES,
     ):
         enforced_cluster.propose_transfer(holder, other_holder, amount)
 

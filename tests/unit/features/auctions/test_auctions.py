@@ -6,13 +6,20 @@ from functools import partial
 import pytest
 
 from rackstream.features.auctions.tasks import AuctionTasks
-from rackstream.formatting import at_least, dollars
+from rackstream.formatting import at_least, dollars, utc
 from tests.support.chain.lagging import omitting
 from tests.support.contracts.raising import DAY
 from tests.support.contracts.scenario import USD
 from tests.support.contracts.system import instance
 from tests.support.features.keeper import task_context
-from tests.support.features.owners import days_later, deployment, financed_cluster, get, run_keeper  # noqa: F401
+from tests.support.features.owners import (  # noqa: F401
+    call_last,
+    days_later,
+    deployment,
+    financed_cluster,
+    get,
+    run_keeper,
+)
 from tests.support.website.pages import text_of
 from tests.support.website.server import EXAMPLES, shape_of
 from tests.unit.statement.test_loans import statements_of
@@ -80,8 +87,12 @@ def test_auction__lender_is_outbid__the_keeper_sells_and_returns_its_bid(
     assert [bid["amountUsd6"] for bid in buyers["openBids"]] == [str(250_000 * USD)]
     assert "$250,000.00" in terminal.ok(f"portfolio view {buyer}").partition("Bids in auctions")[2]
 
-    # After 30 days of bidding, the keeper closes the sale and then refunds the lender.
-    days_later(30)
+    # The keeper makes the last call on the last day, closes the sale and then refunds the lender.
+    days_later(29)
+    assert "Make the last call" in text_of(get("/cluster/1/auction")[0].text)
+    assert run_keeper(AuctionTasks)[0] == ["last-call"]
+    assert run_keeper(AuctionTasks)[0] == []
+    days_later(1)
     assert run_keeper(AuctionTasks)[0] == ["close-auction"]
     assert run_keeper(AuctionTasks) == (["return-bid"], "")
 
@@ -91,6 +102,32 @@ def test_auction__lender_is_outbid__the_keeper_sells_and_returns_its_bid(
     assert int(sold["division"]["lendersUsd6"]) == auctioned_cluster.facility.loan().repaidUsd6
     assert stablecoin.balanceOf(lender) == 50_000 * USD
     assert shape_of(answer) == shape_of(EXAMPLES["/v1/clusters/{id}/auction"])
+
+
+def test_close__without_a_keeper__takes_each_step_and_names_the_next(
+    terminal, auctioned_cluster, recorded_scenario, holder, customer
+):
+    """A late call reopens the bidding, and one that nobody follows up must be repeated."""
+
+    def running():
+        return terminal.json("auction view 1")["running"]
+
+    recorded_scenario.give_usd(holder, 250_000 * USD)
+    recorded_scenario.give_usd(customer, 260_000 * USD)
+    terminal.ok("auction bid 1 --amount 250000", holder)
+    call_from = utc(running()["endsAt"] - DAY)
+    assert f"make the last call between {call_from}" in terminal.refused("auction close 1")
+
+    days_later(32)
+    said = terminal.ok("auction close 1")
+    assert f"run `rackstream auction close 1` from {utc(running()['nextStepFrom'])}" in said
+    terminal.ok("auction bid 1 --amount 260000", customer)
+    assert f"and {utc(running()['nextStepUntil'])}" in terminal.refused("auction close 1")
+
+    days_later(4)
+    assert running()["nextStep"] == "last-call"
+    call_last(terminal)
+    assert f"sold to {customer}" in terminal.ok("auction close 1")
 
 
 def test_pages__a_stranger_leads_the_auction__list_the_bid_and_use_it_for_the_ltv(
@@ -186,6 +223,9 @@ def test_close_and_withdraw__keeper_is_first__succeed(
         recorded_scenario.give_usd(holder, 250_000 * USD)
         terminal.ok("auction bid 1 --amount 250000", holder)
     days_later(31)
+    if is_sold:
+        terminal.run_behind_keeper("auction close 1")
+        days_later(1)
 
     terminal.run_behind_keeper("auction close 1")
     terminal.run_behind_keeper("auction withdraw 1", relayer)
@@ -200,6 +240,7 @@ def test_sold_cluster__node_omits_an_event__names_the_cause(
     recorded_scenario.give_usd(holder, 250_000 * USD)
     terminal.ok("auction bid 1 --amount 250000", holder)
     days_later(31)
+    call_last(terminal)
     terminal.ok("auction close 1")
 
     with omitting(event):
@@ -220,6 +261,7 @@ def test_statement__loan_came_by_transfer_and_stays_unpaid__shows_the_loss(
         terminal.ok("auction close 1")
         terminal.ok(f"auction enforce 1 --amount {amount}", relayer)
     days_later(31)
+    call_last(terminal)
     terminal.ok("auction close 1")
 
     years = asyncio.run(statements_of(deployment, customer))
@@ -239,6 +281,7 @@ def test_close__cluster_has_a_reserve__says_when_it_is_paid_out(
     days_later(70)
     terminal.ok("auction enforce 1 --amount 250000", relayer)
     days_later(31)
+    call_last(terminal)
 
     for line in "auction close 1", "cluster view 1":
         assert f"Its reserve of {reserve} is still to be paid out" in text_of(terminal.ok(line))
@@ -269,7 +312,9 @@ def test_keeper__income_is_paused__closes_a_day_after_the_pause(
     recorded_scenario.give_usd(relayer, 225_000 * USD)
     recorded_scenario.system.stablecoin.approve(auction, 225_000 * USD, sender=relayer)
     auction.enforce(financed_cluster.facility, 225_000 * USD, sender=relayer)
-    days_later(30)
+    days_later(29)
+    auction.callLast(sender=relayer)
+    days_later(1)
 
     # Income is paused for two days, just as the keeper is about to close.
     pause = partial(recorded_scenario.system.waterfall.pauseInflow, 2 * DAY, sender=guardian)
@@ -281,6 +326,10 @@ def test_keeper__income_is_paused__closes_a_day_after_the_pause(
     assert sent == []
     assert run_keeper.metric("auction_held") == 1
     assert "the platform paused incoming payments" in warnings
+
+    # The pause has used up the time for closing, so the keeper calls again.
+    days_later(1)
+    assert run_keeper(AuctionTasks)[0] == ["last-call"]
     days_later(1)
     assert run_keeper(AuctionTasks)[0] == ["close-auction"]
     assert run_keeper.metric("auction_held") == 0

@@ -55,7 +55,9 @@ def sold_by_auction(financed_cluster, recorded_scenario, relayer, holder):
     recorded_scenario.give_usd(holder, PRICE)
     recorded_scenario.system.stablecoin.approve(auction, PRICE, sender=holder)
     auction.bid(PRICE, sender=holder)
-    days_later(30)
+    days_later(29)
+    auction.callLast(sender=holder)
+    days_later(1)
     auction.close(sender=holder)
 
 

@@ -6,7 +6,14 @@ from ape import chain
 from rackstream.features.auctions.tasks import AuctionTasks
 from rackstream.formatting import utc
 from tests.support.contracts.scenario import USD
-from tests.support.features.owners import days_later, deployment, financed_cluster, get, run_keeper  # noqa: F401
+from tests.support.features.owners import (  # noqa: F401
+    call_last,
+    days_later,
+    deployment,
+    financed_cluster,
+    get,
+    run_keeper,
+)
 from tests.support.website.pages import text_of
 
 # ruff: noqa: F811
@@ -30,7 +37,8 @@ def auction_with_waiting_money(
             terminal.ok(f"income prepay 1 --dollars {prepaid} --days 200", customer)
         days_later(70)
         terminal.ok("auction enforce 1 --amount 250000", relayer)
-        days_later(30)
+        days_later(29)
+        call_last(terminal)
 
     return wait
 

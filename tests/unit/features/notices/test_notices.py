@@ -555,7 +555,11 @@ def test_watch__bidding_ends__asks_to_close_the_auction(new_messages, terminal, 
     terminal.ok("auction bid 1 --amount 300000", customer)
     assert "is being auctioned" in new_messages(relayer)
 
-    days_later(31)
+    days_later(29)
+    assert "Somebody must make the last call by" in new_messages(relayer)
+    terminal.ok("auction close 1")
+    assert "The last call was made" in new_messages(relayer)
+    days_later(1)
     assert "auction close 1" in new_messages(relayer)
 
 

@@ -39,7 +39,8 @@ def test_verify__node_without_old_blocks__says_so_and_blames_no_record(record, m
 def test_export_sources__deployment__has_a_folder_for_each_contract(record, terminal, tmp_path):
     document = terminal.json(f"platform export-sources --out {tmp_path}")
 
-    assert len(document["folders"]) == len(record.contracts())
+    names = [Path(folder).name.partition("-")[0] for folder in document["folders"]]
+    assert sorted(names) == sorted([*record.contracts(), "AuctionFactory"])
     assert document["skipped"] == []
     request = json.loads((Path(document["folders"][0]) / "sourcify.json").read_text())
     assert request["contractIdentifier"].endswith(":Authority")

@@ -11,7 +11,7 @@ from tests.support.contracts.borrowing import offer_and_borrow
 from tests.support.contracts.enforcement import attest_replacement
 from tests.support.contracts.oracle import ReporterGroup, let_name_reporters, reporter_keys
 from tests.support.contracts.scenario import USD
-from tests.support.features.owners import days_later
+from tests.support.features.owners import call_last, days_later
 
 CLUSTERS = (1, 2)
 ROUNDING_USD6 = 5
@@ -188,7 +188,8 @@ def test_twins__one_is_recovered_cluster_by_cluster__have_the_same_figures(
     days_later(150)
     terminal.ok("auction enforce 2 --amount 0", twins.twin)
     terminal.ok("auction bid 2 --amount 205000", issuer)
-    days_later(31)
+    days_later(30)
+    call_last(terminal, 2)
     terminal.ok("auction close 2", keeper)
     days_later(2)
     assert twins.compare(twins.statement)["losses"] > 0

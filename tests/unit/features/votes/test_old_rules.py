@@ -8,15 +8,31 @@ from ape import chain
 from rackstream.features.auctions.tasks import AuctionTasks
 from rackstream.features.votes.tasks import VoteTasks
 from rackstream.formatting import utc
-from tests.support.contracts.raising import DAY, with_old_vehicles
+from tests.support.contracts.borrowing import offer_and_borrow
+from tests.support.contracts.raising import DAY, HARD_CAP, with_old_vehicles
 from tests.support.contracts.scenario import USD, Scenario
 from tests.support.contracts.system import instance
+from tests.support.deployments.record import Record, roll_out
 from tests.support.features.consents import ids_in
-from tests.support.features.owners import days_later, deployment, financed_cluster, get, run_keeper  # noqa: F401
+from tests.support.features.owners import (  # noqa: F401
+    days_later,
+    deployment,
+    financed_cluster,
+    get,
+    proposal_in,
+    run_keeper,
+)
 
 # ruff: noqa: F811
 
 pytestmark = pytest.mark.usefixtures("financed_cluster")
+
+
+@pytest.fixture(scope="module")
+def record(deployer, role_holders, records):
+    """Later platforms lack what older Vehicles call."""
+    list(roll_out(deployer, role_holders, None, records, release="0.8.0"))
+    return Record(records)
 
 
 @pytest.fixture(scope="module")
@@ -146,3 +162,40 @@ def test_propose__replacing_the_transfer_agent_alone__names_the_old_way(terminal
     refusal = terminal.refused(f"vote propose 1 --replace-transfer-agent {customer}", holder)
 
     assert "--dismiss-transfer-agent" in refusal
+
+
+def test_hand_over__old_vehicle__holders_vote_as_its_sponsor(
+    terminal,
+    recorded_scenario,
+    issuer,
+    trustee,
+    holder,
+    newcomer,
+    transfer_agent,
+    relayer,
+    customer,
+):
+    old = offer_and_borrow(
+        with_old_vehicles(recorded_scenario), issuer, newcomer, transfer_agent, relayer
+    )
+    old.sell([holder], [HARD_CAP])
+
+    # Cluster 2 has no votes yet. The hand-over needs a settled offering, and the sponsor first.
+    assert "vote hand-over 2" in terminal.refused("vote list 2")
+    assert "not settled" in terminal.refused("vote hand-over 2", issuer)
+    days_later(100)  # The delivery date passes, which settles the offering.
+    assert "must run this command first" in terminal.refused("vote hand-over 2", trustee)
+
+    # Sponsor and trustee hand the sponsor's office to the holders.
+    (call,) = ids_in(terminal.ok("vote hand-over 2", issuer))
+    assert ids_in(terminal.ok("vote hand-over 2", trustee)) == [call]
+    terminal.ok(f"consent execute 2 {call}")
+
+    # The former sponsor cannot vote. The holders' vote now counts as the sponsor's consent.
+    assert "it belongs to a related party" in terminal.refused("vote delegate 2", issuer)
+    proposal = proposal_in(terminal.ok(f"vote propose 2 --operator {customer}", holder))
+    days_later(3)
+    terminal.ok(f"vote cast 2 {proposal} for", holder)
+    days_later(7)
+    terminal.ok(f"vote execute 2 {proposal}")
+    assert "the sponsor agreed" in terminal.ok("consent list 2")

@@ -14,7 +14,7 @@ from rackstream.features.votes.tasks import VoteTasks
 from rackstream.formatting import utc
 from tests.support.contracts.borrowing import offer_and_borrow
 from tests.support.contracts.enforcement import attest_replacement
-from tests.support.contracts.raising import DAY, HARD_CAP, with_old_vehicles
+from tests.support.contracts.raising import DAY
 from tests.support.contracts.scenario import USD, current_epoch, default_spec
 from tests.support.contracts.system import instance
 from tests.support.features.consents import ids_in
@@ -421,40 +421,3 @@ def test_refinance__nothing_is_owed__is_refused(terminal, recorded_scenario, iss
     line = "loan refinance 1 --rate-bps 600 --periods 24 --lend-until 2099-01-01"
 
     assert "nothing is owed on it" in terminal.refused(line, issuer)
-
-
-def test_hand_over__old_vehicle__holders_vote_as_its_sponsor(
-    terminal,
-    recorded_scenario,
-    issuer,
-    trustee,
-    holder,
-    newcomer,
-    transfer_agent,
-    relayer,
-    customer,
-):
-    old = offer_and_borrow(
-        with_old_vehicles(recorded_scenario), issuer, newcomer, transfer_agent, relayer
-    )
-    old.sell([holder], [HARD_CAP])
-
-    # Cluster 2 has no votes yet. The hand-over needs a settled offering, and the sponsor first.
-    assert "vote hand-over 2" in terminal.refused("vote list 2")
-    assert "not settled" in terminal.refused("vote hand-over 2", issuer)
-    days_later(100)  # The delivery date passes, which settles the offering.
-    assert "must run this command first" in terminal.refused("vote hand-over 2", trustee)
-
-    # Sponsor and trustee hand the sponsor's office to the holders.
-    (call,) = ids_in(terminal.ok("vote hand-over 2", issuer))
-    assert ids_in(terminal.ok("vote hand-over 2", trustee)) == [call]
-    terminal.ok(f"consent execute 2 {call}")
-
-    # The former sponsor cannot vote. The holders' vote now counts as the sponsor's consent.
-    assert "it belongs to a related party" in terminal.refused("vote delegate 2", issuer)
-    proposal = proposal_in(terminal.ok(f"vote propose 2 --operator {customer}", holder))
-    days_later(3)
-    terminal.ok(f"vote cast 2 {proposal} for", holder)
-    days_later(7)
-    terminal.ok(f"vote execute 2 {proposal}")
-    assert "the sponsor agreed" in terminal.ok("consent list 2")

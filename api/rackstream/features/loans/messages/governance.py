@@ -45,8 +45,8 @@ def _cannot_enforce(fields: Mapping[str, Any]) -> str:
 def _lenders_unpaid(fields: Mapping[str, Any]) -> str:
     text = (
         f"The price leaves {price(fields['debtUsd6'])} of {_loan_name(fields)} unpaid. A sale must"
-        " repay a loan in full, unless lenders force it while that loan or a more senior one is in"
-        " default."
+        " repay a loan in full, unless lenders force it while that loan is in default, or more"
+        " senior loans that are owed at least a twentieth of its debt."
     )
     if usd6 := fields.get("openingBidUsd6"):
         text += f" Bid {price(usd6)}, which includes the interest until the auction closes."
@@ -58,6 +58,7 @@ _NO_QUEUE: Final = "Proposals are not queued. Execute one once it has succeeded.
 REVERTS: Final[Reverts] = {
     "Auction_NotTheVehicle": "Only the Vehicle {vehicle} opens a sale by consent, not {caller}.",
     "Auction_AlreadyRunning": "Auction {number} of this cluster has not ended yet.",
+    "Auction_LastCallMissing": "A forced sale closes only one to four days after a last call.",
     "Auction_NotRunning": "No auction of this cluster is running.",
     "Auction_NotForSale": (
         "The cluster cannot be sold: it is not live, or the registrar has replaced its issuing"
