@@ -7,7 +7,7 @@ import gzip
 import threading
 import tracemalloc
 import zlib
-from contextlib import closing, suppress
+from contextlib import AsyncExitStack, suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import httpx
@@ -67,10 +67,12 @@ async def with_async_client(url):
 
 
 async def with_pool(url):
-    with (
-        closing(ConnectionPool(Origin(url, 60), 1)) as pool,
-        await pool.request("GET", "", pool.origin.headers.items(), b"") as response,
-    ):
+    pool = ConnectionPool(Origin(url, 60), 1)
+    async with AsyncExitStack() as stack:
+        stack.push_async_callback(pool.close)
+        response = stack.enter_context(
+            await pool.request("GET", "", pool.origin.headers.items(), b"")
+        )
         return await response.read_all(LIMIT)
 
 

@@ -128,10 +128,13 @@ def network(request, tmp_path, monkeypatch):
         server.server_close()
 
 
-async def status_of(url, **options):
-    pool = http_client.ConnectionPool(http_client.Origin(url, 30, **options), 1)
-    with closing(pool), await pool.request("GET", "", pool.origin.headers.items(), b"") as response:
-        return response.status
+async def status_of(url):
+    pool = http_client.ConnectionPool(http_client.Origin(url, 30), 1)
+    try:
+        with await pool.request("GET", "", pool.origin.headers.items(), b"") as response:
+            return response.status
+    finally:
+        await pool.close()
 
 
 @pytest.mark.parametrize("run", [asyncio.run, uvloop.run])
@@ -148,10 +151,20 @@ def test_origin__proxy_and_private_ca__are_used_as_httpx_does(network, run):
     assert server.requests == [("/key", None)] * 2
 
 
-async def test_origin__upgrades_without_tls__gets_a_tunnel(network):
-    proxy, server, _ = network
+@pytest.mark.parametrize("scheme", ["http", "https"])
+async def test_connect__proxy__is_a_tunnel_with_and_without_tls(network, scheme):
+    proxy, plain, secure = network
+    server = {"http": plain, "https": secure}[scheme]
+    reader = asyncio.StreamReader()
+    connected = asyncio.get_running_loop().create_future()
+    origin = http_client.Origin(f"{scheme}://{server.host}", 30)
 
-    assert await status_of(f"http://{server.host}/link", upgrades=True) == 200
+    await origin.connect(
+        lambda: asyncio.StreamReaderProtocol(reader, lambda _, writer: connected.set_result(writer))
+    )
+    with closing(await connected) as writer:
+        writer.write(b"GET /link HTTP/1.0\r\n\r\n")
+        assert b" 200 " in await reader.readline()
 
     assert proxy.requests == [(server.host, PROXY_LOGIN)]
     assert server.requests == [("/link", None)]

@@ -6,17 +6,15 @@ follow that chain's time. It has its own blocking connection, because all clocks
 
 from __future__ import annotations
 
-import http.client
-import json
 import threading
 import time
 from typing import Any
-from urllib.parse import urlsplit
 
-from rackstream.body_limit import DEFAULT_MAX_BYTES
+import httpx
+
 from rackstream.errors import ChainUnavailable, WrongChain, reason_of
-from rackstream.http_client import login_header
-from rackstream.proxies import proxy_for
+from rackstream.limited_http import LimitedClient
+from rackstream.proxies import proxy_url_for
 
 CACHE_SECONDS = 0.025
 # A local node responds within milliseconds. The caller may be an event loop, for which an old time
@@ -25,15 +23,15 @@ TIMEOUT_SECONDS = 1.0
 PAUSE_AFTER_FAILURE_SECONDS = 0.5
 _SLOW_READING_REUSE = 8
 
-_FAILURES = (OSError, http.client.HTTPException, ValueError, KeyError, TypeError)
+_FAILURES = (OSError, httpx.HTTPError, httpx.InvalidURL, ValueError, KeyError, TypeError)
 
 
-def _body(method: str, *parameters: object) -> str:
-    return json.dumps({"jsonrpc": "2.0", "id": 1, "method": method, "params": parameters})
+def _request(method: str, *parameters: object) -> dict[str, object]:
+    return {"jsonrpc": "2.0", "id": 1, "method": method, "params": parameters}
 
 
-_CHAIN_ID = _body("eth_chainId")
-_NEWEST_BLOCK = _body("eth_getBlockByNumber", "latest", False)
+_CHAIN_ID = _request("eth_chainId")
+_NEWEST_BLOCK = _request("eth_getBlockByNumber", "latest", False)
 
 
 class ChainClock:
@@ -50,8 +48,8 @@ class ChainClock:
         self.url = url
         self._chain_id = chain_id
         self._cache_seconds = cache_seconds
-        self._parts = urlsplit(url)
-        self._connection: http.client.HTTPConnection | None = None
+        self._http: LimitedClient | None = None
+        self._checked_connection: object = None
         self._lock = threading.Lock()
         self._time: int | None = None
         self._read_again_at = 0.0
@@ -72,9 +70,9 @@ class ChainClock:
 
     def close(self) -> None:
         """Close the connection. The next reading opens a new one."""
-        if self._connection is not None:
-            self._connection.close()
-            self._connection = None
+        if self._http is not None:
+            self._http.close()
+            self._http = None
 
     def _keep_longer_if_slow(self, seconds: float) -> None:
         """Reuse a slow reading for longer. On a busy machine, the caller's event loop would
@@ -87,7 +85,6 @@ class ChainClock:
             self._time = self._newest_block_time()
             self._read_again_at = time.monotonic() + self._cache_seconds
         except (*_FAILURES, WrongChain) as error:
-            # The response may be half read, so the next reading needs a new connection.
             self.close()
             self._read_again_at = time.monotonic() + PAUSE_AFTER_FAILURE_SECONDS
             if self._time is None:
@@ -95,44 +92,24 @@ class ChainClock:
 
     def _newest_block_time(self) -> int:
         try:
-            return self._ask()
-        except (ConnectionError, http.client.NotConnected):
+            block, connection = self._ask(_NEWEST_BLOCK)
+        except (httpx.NetworkError, httpx.RemoteProtocolError):
             # The node may have closed an idle connection; that does not mean that it is down.
-            self.close()
-            return self._ask()
+            block, connection = self._ask(_NEWEST_BLOCK)
+        if connection is not self._checked_connection:
+            chain_id, answered_on = self._ask(_CHAIN_ID)
+            if int(chain_id, 16) != self._chain_id:
+                raise WrongChain(int(chain_id, 16), self._chain_id)
+            if answered_on is not connection:
+                raise ConnectionResetError
+            self._checked_connection = connection
+        return int(block["timestamp"], 16)
 
-    def _ask(self) -> int:
-        if self._connection is None:
-            self._connection = self._new_connection()
-            # Otherwise it reconnects by itself, without the check of the chain id.
-            self._connection.auto_open = 0
-            self._connection.connect()
-            actual = int(self._result(_CHAIN_ID), 16)
-            if actual != self._chain_id:
-                raise WrongChain(actual, self._chain_id)
-        return int(self._result(_NEWEST_BLOCK)["timestamp"], 16)
-
-    def _new_connection(self) -> http.client.HTTPConnection:
-        is_tls = self._parts.scheme == "https"
-        proxy = proxy_for(self._parts)
-        kind = http.client.HTTPSConnection if is_tls else http.client.HTTPConnection
-        host = self._parts.hostname or ""
-        port = self._parts.port or kind.default_port
-        if proxy is None:
-            return kind(host, port, timeout=TIMEOUT_SECONDS)
-        if proxy.scheme != "http":
-            raise ChainUnavailable(
-                self.url, "reading the time from the chain needs an http:// proxy, or no proxy"
+    def _ask(self, request: dict[str, object]) -> tuple[Any, object]:
+        """Return a request's result, and the connection that carried it."""
+        if self._http is None:
+            self._http = LimitedClient(
+                timeout=TIMEOUT_SECONDS, proxy=proxy_url_for(self.url), trust_env=False
             )
-        connection = kind(proxy.hostname or "", proxy.port or 80, timeout=TIMEOUT_SECONDS)
-        login = login_header(b"proxy-authorization", proxy).items()
-        connection.set_tunnel(host, port, {name.decode(): text.decode() for name, text in login})
-        return connection
-
-    def _result(self, body: str) -> Any:
-        assert self._connection is not None
-        path = self._parts.path or "/"
-        if self._parts.query:
-            path += "?" + self._parts.query
-        self._connection.request("POST", path, body, {"Content-Type": "application/json"})
-        return json.loads(self._connection.getresponse().read(DEFAULT_MAX_BYTES))["result"]
+        response = self._http.post(self.url, json=request)
+        return response.json()["result"], response.extensions["network_stream"]

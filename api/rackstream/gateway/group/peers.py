@@ -35,7 +35,7 @@ class Peer:
 
     async def _open(self) -> None:
         with suppress(NotConnected):
-            origin = Origin(self.url, _CONNECT_SECONDS, upgrades=True)
+            origin = Origin(self.url, _CONNECT_SECONDS)
             self._link = await OutgoingLink.open(origin, self._secret)
 
     def close(self) -> None:

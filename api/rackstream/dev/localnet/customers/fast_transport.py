@@ -65,5 +65,6 @@ class FastTransport(httpx.AsyncBaseTransport):
         )
 
     async def aclose(self) -> None:
-        for pool in self._pools.values():
-            pool.close()
+        while self._pools:
+            _, pool = self._pools.popitem()
+            await pool.close()
