@@ -16,6 +16,7 @@ READ_WITHOUT_SIZE_LIMIT = re.compile(
 
 EXEMPT_FILES = {
     "limited_http.py": "defines the limited clients",
+    "http_client.py": "reads in parts, and `read_all` takes a limit",
     "client/transport.py": "its docstring shows a user's own client",
     "dev/localnet/anvil.py": "reads the state of its own child process",
     "gateway/inference/upstream.py": "limits each event of a stream, and truncates refusals",

@@ -9,6 +9,8 @@ from typing import Final
 from uuid import UUID, uuid5
 from xml.etree.ElementTree import Element, SubElement, tostring
 
+from cachetools import FIFOCache
+
 from rackstream.features.notices.notice import WARNING, Kind, Notice
 from rackstream.formatting import LAST_DATE, utc
 from rackstream.types import DAY_SECONDS
@@ -33,8 +35,7 @@ _PAST: Final = (
 """The calendar shows these kinds of notice on their start date. Other notices without a deadline
 appear on today's date."""
 
-_ENTRIES_KEPT: Final = 100_000
-_served_at: Final[dict[UUID, int]] = {}
+_served_at: Final[FIFOCache[UUID, int]] = FIFOCache(100_000)
 """When this process first served each feed entry. An entry with no time on chain gets this date."""
 
 _LINE_OCTETS: Final = 75
@@ -70,8 +71,6 @@ class Feed:
 
     def _first_served(self, notice: Notice) -> int:
         key = uuid5(self.id, notice.id + self._content(notice))
-        if key not in _served_at and len(_served_at) >= _ENTRIES_KEPT:
-            del _served_at[next(iter(_served_at))]
         return _served_at.setdefault(key, self.now)
 
     def calendar(self) -> bytes:

@@ -7,9 +7,10 @@ The server's error does not say which image it means. So each image is sent alon
 from __future__ import annotations
 
 import re
-from collections import OrderedDict
 from http import HTTPStatus
 from typing import Final
+
+from cachetools import FIFOCache
 
 from rackstream.fleet.model_servers import Kind, probe
 from rackstream.gateway.inference.answers import CONTEXT_EXCEEDED, request_error, suspected_error
@@ -36,7 +37,7 @@ class ImageCheck:
 
     def __init__(self, upstreams: Upstreams) -> None:
         self._upstreams = upstreams
-        self._unreadable: OrderedDict[int, bool] = OrderedDict()
+        self._unreadable: FIFOCache[int, bool] = FIFOCache(_MAX_REMEMBERED)
 
     async def leave_out_unreadable(
         self, served: ServedModel, attachments: Attachments, salt: str | None
@@ -51,16 +52,10 @@ class ImageCheck:
                 attachments.probes += 1
                 is_unreadable = await self._is_unreadable(served, attached.image, salt)
             if is_unreadable is not None:
-                self._remember(checksum, is_unreadable=is_unreadable)
+                self._unreadable[checksum] = is_unreadable
             if is_unreadable:
                 attachments.leave_out(attached)
         return len(attachments.images) < len(newest_first)
-
-    def _remember(self, checksum: int, *, is_unreadable: bool) -> None:
-        self._unreadable[checksum] = is_unreadable
-        self._unreadable.move_to_end(checksum)
-        if len(self._unreadable) > _MAX_REMEMBERED:
-            self._unreadable.popitem(last=False)
 
     async def _is_unreadable(
         self, served: ServedModel, image: Image, salt: str | None

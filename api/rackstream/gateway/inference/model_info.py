@@ -18,13 +18,13 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import secrets
-from collections import OrderedDict
 from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from typing import Final, TypeAlias
 
+from cachetools import FIFOCache
 from pydantic_core import to_json
 
 from rackstream.domain.payments.reported_weights import ReportedWeights
@@ -80,7 +80,7 @@ class ModelInfo:
         self._weights: dict[_Key, ReportedWeights | None] = {}
         self._uncounted_until: dict[_Key, float] = {}
         # The last counts by request, with their times; the oldest first.
-        self._counts: OrderedDict[bytes, tuple[float, int]] = OrderedDict()
+        self._counts: FIFOCache[bytes, tuple[float, int]] = FIFOCache(_MAX_COUNTS)
 
     async def run(self) -> None:
         while True:
@@ -250,8 +250,6 @@ class ModelInfo:
             counted = await self._ask(served, request)
         if counted is not None:
             self._counts[name] = clock.time(), counted
-            if len(self._counts) > _MAX_COUNTS:
-                self._counts.popitem(last=False)
         return counted
 
     async def _ask(self, served: ServedModel, request: InferenceRequest) -> int | None:

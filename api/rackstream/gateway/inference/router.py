@@ -11,11 +11,12 @@ processes need not share their checksums.
 
 from __future__ import annotations
 
-from collections import OrderedDict
 from collections.abc import Collection, Iterator, Sequence
 from itertools import count
 from typing import Final, NamedTuple
 from zlib import crc32
+
+from cachetools import FIFOCache
 
 from rackstream.gateway.inference.fleet import Choice
 from rackstream.gateway.inference.request import WITHOUT_OUTPUT, Endpoint, InferenceRequest
@@ -70,7 +71,7 @@ def checksums_of(request: InferenceRequest, salt: str) -> Checksums | None:
 class Router:
     def __init__(self) -> None:
         # Maps each prompt's checksum to its server, oldest first.
-        self._servers: OrderedDict[int, Upstream] = OrderedDict()
+        self._servers: FIFOCache[int, Upstream] = FIFOCache(MAX_PROMPTS)
         self._turns = count(1)
 
     def choose(self, choices: Collection[Choice], prompt: Checksums | None) -> Upstream | None:
@@ -94,9 +95,6 @@ class Router:
         server.last_turn = next(self._turns)
         if prompt is not None:
             self._servers[prompt.whole] = server
-            self._servers.move_to_end(prompt.whole)
-            if len(self._servers) > MAX_PROMPTS:
-                self._servers.popitem(last=False)
 
 
 def _is_overloaded(server: Upstream, equals: Sequence[Upstream]) -> bool:

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Final, TypeVar
+
+from cachetools import FIFOCache
 
 from rackstream.chain.batches import read_together
 from rackstream.chain.platform import Platform
@@ -58,7 +59,7 @@ class ChainWatch:
         """The error of the last refresh; None if it succeeded."""
         self._lock = asyncio.Lock()
         self._listeners: list[Callable[[], None]] = []
-        self._specs: OrderedDict[tuple[ClusterId, Epoch], ClusterSpec] = OrderedDict()
+        self._specs: FIFOCache[tuple[ClusterId, Epoch], ClusterSpec] = FIFOCache(_MAX_SPECS)
         self._block_cache: dict[object, object] = {}
 
     def on_block(self, listener: Callable[[], None]) -> None:
@@ -131,8 +132,6 @@ class ChainWatch:
         # A change takes effect in a later epoch, so the current and past ones are final.
         if epoch <= epoch_at(self.snapshot.block.time):
             self._specs[cluster_id, epoch] = spec
-            if len(self._specs) > _MAX_SPECS:
-                self._specs.popitem(last=False)
         return spec
 
     async def cluster(self, cluster_id: ClusterId) -> Cluster:
