@@ -18,8 +18,7 @@ from rackstream.domain.terms import grave_risk
 from rackstream.errors import ContractReverted, TransactionRefused, UndecodableAnswer
 from rackstream.features.holders.reader import Due, DueKind, RegisterReader
 from rackstream.features.shares.contract_holders import risky_contracts
-from rackstream.features.shares.reader import OpenOrderReader
-from rackstream.features.shares.refund_risks import RefundRisk
+from rackstream.features.shares.payment_risks import PaymentRisks
 from rackstream.formatting import cents, coins, counted, price
 from rackstream.kit.multicall import bundled
 from rackstream.service.transactions.gas_cost import gas_price
@@ -97,23 +96,13 @@ async def read_risks(
 ) -> dict[Address, str]:
     """Find the wallets that are unsafe to pay. Each reason continues a sentence about a wallet."""
     block = await platform.client.scanned_head()
-    lost = await OpenOrderReader(platform).lost_wallets(block)
-    frozen = await read_each(share, "getFrozenTokens", of=wallets, block="latest")
+    unsafe = await PaymentRisks(platform).of_each(block, share, wallets)
     admitted = await read_each(platform.identity, "canReceive", of=wallets, block="latest")
     contracts = await risky_contracts(platform.client, wallets)
-    blocked = {}
-    # Not every stablecoin has a blacklist.
-    with suppress(ContractReverted, UndecodableAnswer):
-        await platform.stablecoin.is_blacklisted(share.address)
-        blocked = await read_each(platform.stablecoin, "isBlacklisted", of=wallets, block="latest")
     risks: dict[Address, str] = {}
     for wallet in wallets:
-        if wallet in lost:
-            risks[wallet] = RefundRisk.LOST
-        elif frozen[wallet]:
-            risks[wallet] = RefundRisk.FROZEN
-        elif blocked.get(wallet):
-            risks[wallet] = RefundRisk.BLACKLISTED
+        if wallet in unsafe:
+            risks[wallet] = unsafe[wallet]
         elif wallet in contracts:
             risks[wallet] = "is a contract that may not pass money on"
         elif not admitted[wallet]:

@@ -31,7 +31,7 @@ from rackstream.features.leases.risks import (
     warn_shortage,
 )
 from rackstream.features.platform.known_issues import recovers_leases
-from rackstream.features.shares.refund_risks import RefundRisks
+from rackstream.features.shares.payment_risks import PaymentRisks
 from rackstream.formatting import counted, percent, price, utc
 from rackstream.limited_http import AsyncLimitedClient
 from rackstream.option_names import option
@@ -281,7 +281,7 @@ async def plan_end(platform: Platform, sender: Address, lease_id: int) -> Plan:
     if renewal := calendar.renewals.get(lease_id):
         terms.append(grave_risk(f"lease {renewal.lease_id} still follows, but without your files."))
     block = await platform.client.scanned_head()
-    risk = await RefundRisks(platform).of(block, lease.cluster_id, lease.holder)
+    risk = await PaymentRisks(platform).of(block, lease.cluster_id, lease.holder)
     if risk and not recovers_leases(platform):
         terms.append(
             grave_risk(

@@ -31,7 +31,7 @@ from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.domain.telemetry.reports import quorum
 from rackstream.errors import NoStatement
 from rackstream.features.leases.reader.statements import StatementCollector
-from rackstream.features.shares.refund_risks import RefundRisk, RefundRisks
+from rackstream.features.shares.payment_risks import PaymentRisk, PaymentRisks
 from rackstream.kit.tasks import REPORTERS_SECONDS, Task, TaskContext, TaskFinder
 from rackstream.types import Address, ClusterId, Epoch
 
@@ -59,7 +59,7 @@ class LeaseTasks(TaskFinder):
     ) -> None:
         super().__init__(context)
         self._reader = LeaseReader(self.platform)
-        self._risks = RefundRisks(self.platform)
+        self._risks = PaymentRisks(self.platform)
         self._http = http
         self._reporter_urls = reporter_urls
         self._every_hours = every_hours
@@ -118,7 +118,7 @@ class LeaseTasks(TaskFinder):
                 try:
                     if task := await self._settlement(lease, until, reporters, block):
                         return task
-                    warnings.append(_held_back(lease, RefundRisk.LOST))
+                    warnings.append(_held_back(lease, PaymentRisk.LOST))
                 except NoStatement as failure:
                     warnings.append(failure.message)
             # Settling without a statement forfeits refunds, so a quorum must be asked first.
@@ -175,7 +175,7 @@ class LeaseTasks(TaskFinder):
         return Task(purpose, step, can_wait=amount_usd6 < self.context.min_usd6)
 
 
-def _held_back(lease: GpuLease, risk: RefundRisk) -> str:
+def _held_back(lease: GpuLease, risk: PaymentRisk) -> str:
     return (
         f"lease {lease.lease_id}: the keeper sends no refund to its holder {lease.holder}, which"
         f" {risk}. The holder or its spare wallet should transfer the lease"

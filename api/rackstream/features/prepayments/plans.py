@@ -18,7 +18,7 @@ from rackstream.errors import Conflict, ContractReverted, InvalidInput
 from rackstream.features.income.references import paid_with, repeat_warnings
 from rackstream.features.income.repeats import Wire
 from rackstream.features.income.sources import PayerReader
-from rackstream.features.shares.refund_risks import RefundRisks
+from rackstream.features.shares.payment_risks import PaymentRisks
 from rackstream.formatting import cents, counted, dollars, price, utc
 from rackstream.option_names import option
 from rackstream.types import DAY_SECONDS, Address, ClusterId, Epoch
@@ -212,7 +212,7 @@ async def plan_refunds(platform: Platform, sender: Address, cluster_id: int) -> 
     prepaid = await read_prepaid(platform, cluster_id)
     own = [held for held in prepaid.refunds if sender in (held.payer, held.refund_to)]
     block = await platform.client.scanned_head()
-    risks = RefundRisks(platform)
+    risks = PaymentRisks(platform)
     warnings = [
         grave_risk(f"{wallet} {risk}. That wallet can redirect the refund first.")
         for wallet in {held.refund_to for held in own}

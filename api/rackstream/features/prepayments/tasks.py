@@ -5,14 +5,14 @@ from __future__ import annotations
 from rackstream.chain.contracts.prepayments import read_prepaid
 from rackstream.chain.views import Block
 from rackstream.features.prepayments.plans import refund_step
-from rackstream.features.shares.refund_risks import RefundRisks
+from rackstream.features.shares.payment_risks import PaymentRisks
 from rackstream.kit.tasks import Task, TaskContext, TaskFinder
 
 
 class PrepaymentRefundTasks(TaskFinder):
     def __init__(self, context: TaskContext) -> None:
         super().__init__(context)
-        self._risks = RefundRisks(self.platform)
+        self._risks = PaymentRisks(self.platform)
 
     async def search(self, block: Block) -> list[Task]:
         tasks = []
