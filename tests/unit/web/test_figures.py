@@ -17,7 +17,8 @@ from rackstream.features.clusters.reader.figures import (
     stream_rates,
 )
 from rackstream.features.income.reader import claimable, grown, total
-from rackstream.kit.web.filters import moment, price, rates, rough_figures, rough_price
+from rackstream.formatting import rough_price, rough_share_count
+from rackstream.kit.web.filters import moment, price, rates
 from rackstream.types import Address
 
 NOW = 1_800_000_000
@@ -124,10 +125,9 @@ def test_rough_price__any_size__has_cents_or_four_decimals_and_is_never_zero():
     assert prices == ["$56.62", "$0.0929", "$0.000032"]
 
 
-def test_rough_figures__a_notice__rounds_prices_and_shares_but_not_commands():
-    command = "`rackstream trade sell 1 --shares 2.123456 --price 56.623104`"
-    text = f"1,229.233558 shares at $1,056.626104, or 2.123456 shares for $7.50: {command}"
-    assert rough_figures(text) == f"1,229 shares at $1,056.63, or 2.12 shares for $7.50: {command}"
+def test_rough_share_count__any_size__is_rounded_down_and_never_zero():
+    counts = [rough_share_count(units) for units in (1_229_933_558, 2_129_456, 1_000_001, 7)]
+    assert counts == ["1,229 shares", "2.12 shares", "1 share", "0.000007 shares"]
 
 
 def test_moment__future_time__says_tomorrow_or_the_date():

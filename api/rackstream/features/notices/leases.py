@@ -19,7 +19,7 @@ from rackstream.features.leases.reader.cache import LeaseCache
 from rackstream.features.leases.reader.curtailments import Curtailment
 from rackstream.features.leases.risks import IF_CURTAILED
 from rackstream.features.notices.notice import INFO, WARNING, Action, Kind, Notice
-from rackstream.formatting import counted, price
+from rackstream.formatting import cents, counted
 from rackstream.types import Address, ClusterId, Epoch
 
 NOTICE_HOURS: Final = 72
@@ -65,7 +65,7 @@ def _for_operator(book: LeaseBook, calendar: GpuCalendar, now: int) -> Iterator[
             text = (
                 f"Lease {lease_id} is paid from {hour_text(lease.from_epoch)} on, but lacks"
                 f" {counted(missing, 'GPU')}. Each such hour costs the cluster"
-                f" {price(missing * lease.price_usd6_per_gpu_hour)} in refunds."
+                f" {cents(missing * lease.price_usd6_per_gpu_hour)} in refunds."
             )
             host = "" if calendar.last_assigned(lease).placements else " --host HOST:PORT"
             command = f"rackstream lease assign {lease_id}{host} --reporter URL"

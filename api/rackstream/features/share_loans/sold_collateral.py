@@ -10,7 +10,7 @@ from rackstream.features.share_loans.reader.book import LoanEntry
 from rackstream.features.share_loans.reader.positions import LoanPosition
 from rackstream.features.trades.messages import estimate
 from rackstream.features.trades.orders import average_of
-from rackstream.formatting import cents, share_count
+from rackstream.formatting import cents, rough_share_count
 
 
 class SoldCollateral(NamedTuple):
@@ -42,15 +42,15 @@ def _describe_sales(sales: Sequence[LoanEntry], whose: str) -> str:
     units = sum(sale.event.fields["shares"] for sale in sales)
     usd6 = sum(sale.event.fields["amountUsd6"] for sale in sales)
     return (
-        f"Buyers took {share_count(units)} of {whose} collateral for {cents(usd6)}, at"
+        f"Buyers took {rough_share_count(units)} of {whose} collateral for {cents(usd6)}, at"
         f" {estimate(average_of(units, usd6))} per share."
     )
 
 
 def _describe_rest(loan: LoanPosition, last_sale: LoanEntry) -> str:
     if loan.debt_usd6:
-        return f"You still owe {cents(loan.debt_usd6)}, against {share_count(loan.shares)}."
+        return f"You still owe {cents(loan.debt_usd6)}, against {rough_share_count(loan.shares)}."
     entries = loan.history.entries
     later = (entry.event for entry in entries[entries.index(last_sale) :])
     released = sum(event.fields["shares"] for event in later if event.name == "Released")
-    return f"The loan is repaid, and you keep {share_count(loan.shares + released)}."
+    return f"The loan is repaid, and you keep {rough_share_count(loan.shares + released)}."

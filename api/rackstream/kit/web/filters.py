@@ -15,8 +15,6 @@ from rackstream.types import DAY_SECONDS, EPOCH_SECONDS
 
 _TIME: Final = re.compile(r"(\d{4}-\d\d-\d\d) (\d\d:\d\d)(?: UTC|(?= to \d{4}-))")
 _ADDRESS: Final = re.compile(r"\b0x[0-9a-fA-F]{40}\b")
-_FINE_PRICE: Final = re.compile(r"\$([\d,]+\.\d{3,6})\b")
-_FINE_SHARES: Final = re.compile(r"([\d,]+\.\d{3,6})(?= shares\b)")
 
 
 def money(usd6: int) -> str:
@@ -29,32 +27,6 @@ def rough_dollars(usd6: int) -> str:
     if usd6 < 100 * UNIT:
         return formatting.cents(usd6)
     return formatting.dollars(usd6 + UNIT // 2, decimals=0)
-
-
-def rough_shares(units: int) -> str:
-    """Format shares for a glance, rounded down: whole ones from 100 on, else two decimals."""
-    step = UNIT if units >= 100 * UNIT else UNIT // 100
-    return formatting.shares(units // step * step or units)
-
-
-def rough_share_count(units: int) -> str:
-    count = rough_shares(units)
-    return "1 share" if count == "1" else f"{count} shares"
-
-
-def rough_price(usd6: int) -> str:
-    """Format a share's price as a broker does: in cents, or with four decimals below a dollar."""
-    return formatting.cents(usd6) if usd6 >= UNIT else price(round(usd6, -2) or usd6)
-
-
-def rough_figures(text: str) -> str:
-    """Round the prices and shares in a command's message, as pages do outside of tickets."""
-    text = _FINE_PRICE.sub(lambda found: rough_price(_millionths(found[1])), text)
-    return _FINE_SHARES.sub(lambda found: rough_shares(_millionths(found[1])), text)
-
-
-def _millionths(number: str) -> int:
-    return int(Fraction(number.replace(",", "")) * UNIT)
 
 
 def percent(part: int, whole: int) -> str:
@@ -163,10 +135,9 @@ FILTERS = {
     "price": price,
     "money": money,
     "rough_dollars": rough_dollars,
-    "rough_shares": rough_shares,
-    "rough_share_count": rough_share_count,
-    "rough_price": rough_price,
-    "rough_figures": rough_figures,
+    "rough_shares": formatting.rough_shares,
+    "rough_share_count": formatting.rough_share_count,
+    "rough_price": formatting.rough_price,
     "at_least": formatting.at_least,
     "cents": formatting.cents,
     "percent": percent,

@@ -7,7 +7,7 @@ from enum import StrEnum
 
 from rackstream.features.share_loans.reader.positions import FundedLoanOffer
 from rackstream.features.trades.reader import CoveredOffer, short_id
-from rackstream.formatting import cents, price, share_count
+from rackstream.formatting import cents, rough_price, rough_share_count
 from rackstream.types import ClusterId
 
 
@@ -77,9 +77,10 @@ class OpenOffer:
     @property
     def text(self) -> str:
         """The offer in words, as in "buy 400 shares at $95.00"."""
+        each = rough_price(self.price_usd6)
         if self.left_units is None:
-            return f"lend {cents(self.left_usd6)} at up to {price(self.price_usd6)} per share"
-        return f"{self.kind} {share_count(self.left_units)} at {price(self.price_usd6)}"
+            return f"lend {cents(self.left_usd6)} at up to {each} per share"
+        return f"{self.kind} {rough_share_count(self.left_units)} at {each}"
 
     @property
     def cancel_command(self) -> str:
