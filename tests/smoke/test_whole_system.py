@@ -33,7 +33,8 @@ def test_demo__odd_traces__agrees_with_a_count_second_by_second_and_token_by_tok
     lengths = [(1 + number * 97 % 3_000, 1 + number * 31 % 200) for number in range(40)]
     lengths.insert(20, (32_768, 1))
     requests = requests_file(tmp_path / "asked.csv", lengths)
-    demo = start("demo", ["--trace", str(trace), "--price", "2.35", "--requests", str(requests)])
+    files = ["--trace", str(trace), "--requests", str(requests)]
+    demo = start("demo", [*files, "--price", "2.35", "--no-market"])
     assert demo.wait() == 0, demo.text()
 
     summary = json.loads((demo.folder / "summary.json").read_text())

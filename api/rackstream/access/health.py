@@ -23,7 +23,7 @@ _LOCK_SECONDS: Final = 1.0
 
 
 class Health(BaseModel):
-    """`gpus` has the UUIDs that the process serves, or is None for one of an earlier release.
+    """`gpus` has the UUIDs that the process serves, or is None until it has reported them.
     `failures` says, by the id of the running lease, why the hook's last call failed."""
 
     gpus: tuple[str, ...] | None = None

@@ -239,8 +239,7 @@ def _print_spending(found: list[Spending]) -> int:
 
 
 def _print_balance(balance: Balance) -> int:
-    if balance.payer_usd6 is not None:
-        print(f"The balance is {exact_dollars(balance.payer_usd6)}.")
+    print(f"The balance is {exact_dollars(balance.payer_usd6)}.")
     if balance.expires_at:
         print(
             f"The key has spent {exact_dollars(balance.key_spent_usd6)} of its limit of"

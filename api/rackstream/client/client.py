@@ -71,14 +71,14 @@ class Balance:
         available_usd6: The amount that the key can still spend. Both the payer's balance and the
             key's on-chain limit cap it.
         spent_usd6: The amount spent by all users of the key since this client's first request.
-        payer_usd6: The payer's balance; None from gateways before release 0.4.0.
+        payer_usd6: The payer's balance.
         key_spent_usd6, key_limit_usd6, expires_at: The key's total spending, limit and expiry.
         refusal: The reason why the key cannot pay; None if it can pay.
     """
 
     available_usd6: int
     spent_usd6: int
-    payer_usd6: int | None = field(default=None, compare=False)
+    payer_usd6: int = field(default=0, compare=False)
     key_spent_usd6: int = field(default=0, compare=False)
     key_limit_usd6: int = field(default=0, compare=False)
     expires_at: int = field(default=0, compare=False)
@@ -178,11 +178,10 @@ class Client:
             is_open = self._channel is not None
             before = self._spent_before_usd6
         state = ChannelState.from_json(found)
-        payer = found.get("balanceUsd6")
         return Balance(
             available_usd6=parse_uint(found.get("roomUsd6"), "roomUsd6", MAX_USD6),
             spent_usd6=state.spent_usd6 - before if is_open else 0,
-            payer_usd6=None if payer is None else parse_uint(payer, "balanceUsd6"),
+            payer_usd6=parse_uint(found.get("balanceUsd6"), "balanceUsd6"),
             key_spent_usd6=state.spent_usd6,
             key_limit_usd6=state.limit_usd6,
             expires_at=state.expires_at,

@@ -33,7 +33,7 @@ class PrepayingVerbs:
 
     _runner: Runner
 
-    @keywords(reference="ref")
+    @keywords()
     def prepay(
         self,
         cluster_id: ClusterName,

@@ -175,11 +175,9 @@ class InferenceTools:
         own_usd6 = sum(answered.charge_usd6 or 0 for answered in self._answers)
         other_usd6 = max(balance.spent_usd6 - own_usd6, 0)
         others = f" Other requests with this key took {_dollars(other_usd6)} of that limit."
-        # Old gateways do not report the payer's balance.
-        payer_usd6 = balance.payer_usd6
         return "\n".join(
             [
-                *([] if payer_usd6 is None else [f"Balance: {_dollars(payer_usd6)}."]),
+                f"Balance: {_dollars(balance.payer_usd6)}.",
                 f"This key can pay {_dollars(balance.available_usd6)} now.",
                 f"Spent in this session: {_dollars(own_usd6)} of the limit of {limit}."
                 f"{others if other_usd6 else ''}",

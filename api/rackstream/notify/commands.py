@@ -139,7 +139,7 @@ def _default_state(
     folder = user_data_path("rackstream") / "watch"
     group = digest(*destinations)
     name = f"{digest(*accounts, *destinations)}.json"
-    # Up to package release 0.12.0, a file's name had no group.
+    # A stored file's name may lack the group.
     return folder / f"{group}-{name}", [*folder.glob(name), *folder.glob(f"{group}-*.json")]
 
 

@@ -115,6 +115,7 @@ class GatewayDouble:
                 "promisedUsd6": str(self.promised_usd6),
                 "limitUsd6": str(self.limit_usd6),
                 "expiresAt": 2**40 - 1,
+                "balanceUsd6": str(self.limit_usd6 - self.spent_usd6),
                 "roomUsd6": str(self.limit_usd6 - self.spent_usd6 - self.held_usd6),
                 "collectedUsd6": "0",
                 "coveredUsd6": "0",

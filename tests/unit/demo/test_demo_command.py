@@ -15,12 +15,11 @@ from rackstream.dev.demo.command import cli
         ("", 5_875_000, 5_875_000 * 40 // 100),
         ("--market", 5_875_000, 5_875_000 * 40 // 100),
         ("--no-market", 5_875_000, None),
-        ("--price 5.875", 5_875_000, None),
-        ("--price 0", 0, None),
-        ("--price 10 --market", 10_000_000, 4_000_000),
+        ("--price 0 --no-market", 0, None),
+        ("--price 10", 10_000_000, 4_000_000),
     ],
 )
-def test_cli__market_and_price__market_has_a_rent_unless_it_is_off_or_only_a_price_is_given(
+def test_cli__market_and_price__market_has_a_rent_unless_it_is_off(
     monkeypatch, line, price_usd6, rent_usd6
 ):
     """The default price is $5.875. The rent is 40 % of the price, or None without a market."""

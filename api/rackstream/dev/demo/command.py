@@ -60,10 +60,10 @@ _SAVE_CPU = {
 @click.option(
     "--market/--no-market",
     "has_market",
-    default=None,
+    default=True,
+    show_default=True,
     help="Lease GPUs, sell shares and borrow against shares through the market's contracts. Lessees"
-    " prepay 40 per cent of --price for each GPU-hour, busy or not; outages are refunded. Default:"
-    " with the market, unless --price is given.",
+    " prepay 40 per cent of --price for each GPU-hour, busy or not; outages are refunded.",
 )
 @wholesale_option(unless="--trace, --price, --market or --no-market")
 @click.option(
@@ -83,7 +83,7 @@ def cli(
     requests_layout: Layout,
     an_hour: int,
     price_usd6: int,
-    has_market: bool | None,
+    has_market: bool,
     has_wholesale: bool | None,
     output: Path,
     is_full: bool,
@@ -92,9 +92,6 @@ def cli(
     context = click.get_current_context()
     if has_wholesale is None:
         has_wholesale = not is_any_given("trace", "price_usd6", "has_market")
-    if has_market is None:
-        # For compatibility, --price alone bills busy GPU time.
-        has_market = not is_any_given("price_usd6")
     rent_usd6 = price_usd6 * 40 // 100 if has_market else None
     if rent_usd6 is not None and not 1 <= rent_usd6 <= UINT32_MAX:
         raise click.BadParameter(

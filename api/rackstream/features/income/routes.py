@@ -90,7 +90,9 @@ async def get_payments(
     address: AddressPath,
     after: CursorQuery = None,
     limit: LimitQuery = 50,
-    sales: Annotated[bool, Query(description="Also list the money from sales of shares.")] = False,
+    sales: Annotated[
+        bool, Query(description="Whether to list the money from sales of shares.")
+    ] = True,
 ) -> PaymentsAnswer:
     """Lists payments, newest first. A payment that arrives while you page does not shift the
     pages."""

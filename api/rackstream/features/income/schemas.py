@@ -174,7 +174,7 @@ class PaidIncome(Model):
     kind: Literal["income", "assigned", "capital", "sale"] = Field(
         description="The kind of payment. `income`: from the address's own shares. `assigned`:"
         " income that others assigned to it. `capital`: from a retired cluster. `sale`: the price"
-        " of sold shares, listed only with `sales=true`."
+        " of sold shares, unless you pass `sales=false`."
     )
     amount_usd6: Usd6Amount
     account: Account = Field(
