@@ -1,9 +1,10 @@
 // SPDX-License-Identifier: MIT
 pragma solidity 0.8.37;
 
+import {Epochs} from "../libraries/Epochs.sol";
 import {InstalmentPlan} from "./interfaces/IWaterfall.sol";
 
-/// @notice One cluster's daily instalments. All payments share one time of day, so a day's instalments are one sum.
+/// @notice One cluster's daily instalments. All payments share one hour of the day, so a day's instalments are one sum.
 library Instalments {
     /// @dev A payment that comes this soon after a due time pays its first instalment at once. So the payments of one
     ///      batch begin together.
@@ -33,7 +34,7 @@ library Instalments {
         InstalmentPlan storage plan = book.plan;
         // A plan lasts until its last instalment has streamed for a day.
         if (plan.heldUsd6 == 0 && block.timestamp >= plan.dueAt) {
-            plan.releasableAt = plan.dueAt = uint40(block.timestamp + 1 days);
+            plan.releasableAt = plan.dueAt = uint40(Epochs.startOf(Epochs.epochAt(block.timestamp)) + 1 days);
         }
         firstDueAt = _nextDueTime(plan.dueAt);
         if (firstDueAt > block.timestamp + 1 days - JOINING_SECONDS) --dayCount;

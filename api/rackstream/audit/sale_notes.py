@@ -24,6 +24,11 @@ class NoteReader:
         self._waterfall = platform.waterfall
         self._officers = officers
         self._first_day = first_day
+        functions = self._waterfall.abi.functions
+        self._paddings = {
+            functions["receiveIncome"].selector: 0,
+            functions["receiveIncomeOver"].selector: 32,
+        }
 
     async def read(self, income: DecodedEvent) -> SaleNote | None:
         """Find the note of an IncomeReceived event. Raises Unavailable or ChainError."""
@@ -39,8 +44,8 @@ class NoteReader:
         return note
 
     async def _find(self, income: DecodedEvent, calldata: bytes) -> SaleNote | None:
-        call = self._call_of(income)
-        notes = find_notes(calldata, call)
+        call = self._arguments_of(income)
+        notes = find_notes(calldata, call, self._paddings)
         if not any(notes):
             return None
         # A batch can repeat a call. Each note then belongs to one payment, in order.
@@ -49,12 +54,12 @@ class NoteReader:
         payments = [
             event.log.data
             for event in self._waterfall.decode_logs(receipt.logs)
-            if event.name == income.name and self._call_of(event) == call
+            if event.name == income.name and self._arguments_of(event) == call
         ]
         if len(payments) != len(notes) or income.log.data not in payments:
             return None
         return notes[payments.index(income.log.data)]
 
-    def _call_of(self, income: DecodedEvent) -> bytes:
+    def _arguments_of(self, income: DecodedEvent) -> bytes:
         arguments = (income.fields[name] for name in ("clusterId", "amountUsd6", "kind", "ref"))
-        return self._waterfall.encode("receiveIncome", *arguments)
+        return self._waterfall.encode("receiveIncome", *arguments)[4:]

@@ -96,6 +96,7 @@ EVENTS: Final[Mapping[str, Mapping[str, tuple[str, str | None]]]] = {
     },
     "Waterfall": {
         "distribute": ("IncomeDistributed", None),
+        "release": ("HoldersStreamed", None),
         "withdrawOperatingCost": ("OperatingCostWithdrawn", "operator"),
     },
     "Prepayments": {"release": ("PrepaymentReleased", None)},
@@ -325,6 +326,8 @@ async def _describe(  # noqa: C901 - a flat table of cases
     match call.contract.abi.name:
         case "Waterfall" if events[0].name == "OperatingCostWithdrawn":
             return f"You withdrew {price(events[0].fields['amountUsd6'])} of running cost."
+        case "Waterfall" if events[0].name == "HoldersStreamed":
+            return f"{price(events[0].fields['amountUsd6'])} now streams to the holders."
         case "Waterfall":
             return (
                 f"The income is distributed. Lenders got {price(events[0].fields['tranchesUsd6'])}."

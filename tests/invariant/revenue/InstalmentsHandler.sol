@@ -52,7 +52,7 @@ contract InstalmentsHandler is WaterfallFixture {
 
         uint256 dailyUsd6 = (_state().holdersAssigned - before) / dayCount;
         if (dayCount == 1 || dailyUsd6 == 0) return;
-        if (!isRunning) _anchor = time;
+        if (!isRunning) _anchor = time - time % 1 hours;
         uint256 sinceDue = (time - _anchor) % 1 days;
         uint256 count = sinceDue < 1 hours ? dayCount - 1 : dayCount;
         _payments.push(Payment(dailyUsd6, time - sinceDue + 1 days, count));

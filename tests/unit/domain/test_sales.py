@@ -68,9 +68,16 @@ def test_find_notes__a_batch__gives_each_call_its_own_note():
     """The four calls end in a padded note, none, a damaged one and a truncated one."""
     note = SaleNote("Qwen3-模型", 0, None, 7)
     endings = [note.pack() + bytes(9), b"", note.pack()[:-1] + b"\xff", note.pack()[:-1]]
-    batch = b"other" + note.pack() + b"".join(b"call" + ending for ending in endings)
+    batch = b"else(1)" + note.pack() + b"".join(b"call(1)" + ending for ending in endings)
 
-    assert find_notes(batch, b"call") == [note, None, None, None]
+    assert find_notes(batch, b"(1)", {b"call": 0}) == [note, None, None, None]
+
+
+def test_find_notes__a_call_with_a_further_argument__finds_the_note_behind_it():
+    note = SaleNote("smol", 1, 2, 3)
+    batch = b"over(1)31" + note.pack() + b"call(1)"
+
+    assert find_notes(batch, b"(1)", {b"call": 0, b"over": 2}) == [note, None]
 
 
 @pytest.mark.parametrize(

@@ -117,4 +117,4 @@ class DemoWholesale:
         waterfall = self._platform.waterfall
         call = waterfall.encode("receiveIncome", *arguments)
         calldata = await waterfall.client.calldata(payment.log.tx_hash, payment.log.block_number)
-        return find_notes(calldata, call)[0]
+        return find_notes(calldata, call[4:], {call[:4]: 0})[0]

@@ -144,6 +144,7 @@ def _serve(socket: Connection, parent: int, ending: ExitStack) -> None:
     # A child that the program has forked would keep the socket open.
     while os.getppid() == parent:
         if not socket.poll(_IDLE_SECONDS):
+            system.release_if_due()
             system.save_if_due()
             continue
         method, arguments = socket.recv()

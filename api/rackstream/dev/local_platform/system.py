@@ -19,6 +19,7 @@ from rackstream.atomic_files import write_atomically
 from rackstream.chain import deployments
 from rackstream.chain.record import chain_mark, local_urls
 from rackstream.chain.record.local_urls import LocalUrls
+from rackstream.chain.signer import KeySigner
 from rackstream.deployment import artifacts
 from rackstream.deployment.anvil_installation import ensure_anvil
 from rackstream.dev.local_platform import contracts, oracle_page, selling
@@ -39,8 +40,9 @@ from rackstream.dev.localnet.services import (
 from rackstream.dev.localnet.setup.actors import Actors, actors_on
 from rackstream.dev.localnet.workspace import claimed, clear
 from rackstream.domain.payments.prices import Price
-from rackstream.errors import ConfigurationError, Conflict, NotFound, OutOfRange
+from rackstream.errors import ConfigurationError, Conflict, NotFound, OutOfRange, RackstreamError
 from rackstream.features.platform.plans import make_minter
+from rackstream.features.shortcuts.instalments import release_due
 from rackstream.hosting.postgres import Postgres
 from rackstream.kit.cli.connection import Connection
 from rackstream.kit.processes import (
@@ -60,6 +62,7 @@ _Value = TypeVar("_Value")
 
 _POLL_MS: Final = 50
 _SAVE_SECONDS: Final = 10
+_RELEASE_SECONDS: Final = 10
 _KEPT_STATES: Final = 500
 """Anvil keeps the states of this many blocks in memory. It would write older ones to disk."""
 
@@ -108,6 +111,7 @@ class LocalSystem:
         self._branches: list[_BranchPoint] = []
         self._saved_block = ""
         self._save_at = 0.0
+        self._release_at = time.monotonic() + _RELEASE_SECONDS
         self._has_failed_to_save = False
 
     def start(self) -> None:
@@ -292,6 +296,18 @@ class LocalSystem:
             raise Conflict(
                 "the chain cannot go back to its snapshot, because Anvil was restarted or reset"
             )
+
+    def release_if_due(self) -> None:
+        """Release instalments while the chain idles, or after the user has moved its clock."""
+        if time.monotonic() < self._release_at:
+            return
+        account = dev_accounts.account(dev_accounts.KEEPER)
+        keeper = KeySigner(account.address, lambda: account.key)
+        try:
+            self._on_chain(lambda actors: release_due(actors.platform, keeper))
+        except RackstreamError as error:
+            _say(f"warning: instalments could not be released: {error}")
+        self._release_at = time.monotonic() + _RELEASE_SECONDS
 
     def save_if_due(self) -> None:
         if self._options.folder is not None and time.monotonic() > self._save_at:

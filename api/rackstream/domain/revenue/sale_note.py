@@ -1,8 +1,8 @@
 """Encodes the note that says which inference a payment is for.
 
-The note follows the arguments of `receiveIncome` in the calldata, where the contract ignores it.
-Readers search a transaction for the whole call, followed by the mark. That binds a note to its
-cluster, amount and reference, and finds it inside a Safe's batch too.
+The note follows the arguments of `receiveIncome` or `receiveIncomeOver` in the calldata, where the
+contract ignores it. Readers search a transaction for the whole call, followed by the mark. That
+binds a note to its cluster, amount and reference, and finds it inside a Safe's batch too.
 
 | bytes | content                                        |
 |-------|------------------------------------------------|
@@ -16,7 +16,9 @@ cluster, amount and reference, and finds it inside a Safe's batch too.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
+from itertools import pairwise
 from struct import Struct
 from typing import Final
 
@@ -69,9 +71,18 @@ class SaleNote:
         return _HEAD.pack(_MARK, *counts, len(name)) + name
 
 
-def find_notes(calldata: bytes, call: bytes) -> list[SaleNote | None]:
-    """Return the note of each occurrence of `call` in `calldata`; None if absent or invalid."""
-    return [unpack_note(following) for following in calldata.split(call)[1:]]
+def find_notes(
+    calldata: bytes, arguments: bytes, paddings: Mapping[bytes, int]
+) -> list[SaleNote | None]:
+    """Return the note of each payment with these `arguments`; None if it is absent or invalid.
+
+    `paddings` has the selectors of the calls that pay, and the length of their further arguments.
+    """
+    return [
+        unpack_note(following[paddings[before[-4:]] :])
+        for before, following in pairwise(calldata.split(arguments))
+        if before[-4:] in paddings
+    ]
 
 
 def unpack_note(data: bytes) -> SaleNote | None:

@@ -8,7 +8,7 @@ from pydantic import Field
 
 from rackstream.chain.views import Block
 from rackstream.features.clusters.reader.blocks import ClusterReading
-from rackstream.features.clusters.reader.figures import ClusterPage, Rate
+from rackstream.features.clusters.reader.figures import ClusterPage, GrowingAmount, Rate
 from rackstream.features.clusters.spec_changes import Change, Spec, shown
 from rackstream.schemas import Account, AnswerBlock, BigInteger, Bps, Model, Row
 from rackstream.service.web.cluster_models import Meters, Specification
@@ -25,6 +25,34 @@ class IncomeRate(Row):
     usd18_per_second: BigInteger = Field(
         description="Income per second, in 10⁻¹⁸ dollars, rounded down."
     )
+
+
+class Streaming(Model):
+    """The income that is distributed, but has not reached the holders yet."""
+
+    per_day_usd6: BigInteger = Field(
+        description="How fast it streams, in 10⁻⁶ dollars a day. While there are instalments, this"
+        " is the mean of the next 24 hours. Otherwise it is the present rate."
+    )
+    to_come_usd6: BigInteger = Field(
+        description="All that is still to stream, with the instalments, in 10⁻⁶ dollars."
+    )
+    instalments_usd6: BigInteger = Field(
+        description="The part that waits in daily instalments, and is not in `rates` yet, in 10⁻⁶"
+        " dollars."
+    )
+    until: int | None = Field(
+        description="When all of it will have streamed, in Unix seconds. Null if it is 0."
+    )
+
+    @classmethod
+    def of(cls, amount: GrowingAmount) -> Streaming:
+        return cls(
+            per_day_usd6=amount.a_day,
+            to_come_usd6=amount.to_come,
+            instalments_usd6=amount.held_usd6,
+            until=amount.ends_at if amount.to_come else None,
+        )
 
 
 class AssuranceAnswer(Model):
@@ -70,8 +98,9 @@ class ListedCluster(Model):
     )
     rates: list[IncomeRate] = Field(
         description="The schedule on which received income is released to holders, as rates per"
-        " second. The last rate is 0, and starts when all of it is released."
+        " second. The last rate is 0. Instalments are added as they are released."
     )
+    streaming: Streaming | None = Field(description="Null until the cluster has a share token.")
     availability_bps: Bps | None = Field(
         description="Available GPU time divided by the total GPU time since the cluster went"
         " live, in basis points. Null until the first hour's metrics are final."
@@ -167,6 +196,7 @@ def _listed(page: ClusterPage) -> ListedCluster:
         received_usd6=reading.income.received,
         streamed_usd6=paid.usd6 if paid else 0,
         rates=income_rates(rates),
+        streaming=paid and Streaming.of(paid),
         availability_bps=availability_bps,
         billable_bps=billable_bps,
     )

@@ -6,7 +6,6 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from fractions import Fraction
 from functools import cached_property
-from itertools import pairwise
 from typing import Final
 
 from rackstream.audit.revenue_auditor import RevenueAuditor
@@ -26,6 +25,7 @@ from rackstream.features.clusters.reader.figures import (
     ClusterPage,
     GrowingAmount,
     Rate,
+    running_instalments,
     stream_rates,
 )
 from rackstream.formatting import CENT
@@ -89,12 +89,9 @@ async def waiting_hours(
 def grown(amount: GrowingAmount, now: int) -> GrowingAmount:
     """Extrapolate an amount to `now`, rounding down, since the last block may be long ago."""
     now = max(now, amount.rates[0].since)
-    added = sum(
-        max(0, min(until, now) - since) * usd6
-        for (since, usd6), (until, _) in pairwise(amount.rates)
-    )
     later = (rate for rate in amount.rates if rate.since > now)
-    return GrowingAmount(amount.usd6 + int(added), (Rate(now, amount.rate_at(now)), *later))
+    rates = (Rate(now, amount.rate_at(now)), *later)
+    return replace(amount, usd6=amount.usd6 + int(amount.added_until(now)), rates=rates)
 
 
 def total(amounts: Sequence[GrowingAmount]) -> GrowingAmount:
@@ -103,14 +100,16 @@ def total(amounts: Sequence[GrowingAmount]) -> GrowingAmount:
     rates = (
         Rate(at, sum((amount.rate_at(at) for amount in amounts), Fraction())) for at in seconds
     )
-    return GrowingAmount(sum(amount.usd6 for amount in amounts), tuple(rates))
+    instalments = tuple(plan for amount in amounts for plan in amount.instalments)
+    return GrowingAmount(sum(amount.usd6 for amount in amounts), tuple(rates), instalments)
 
 
 def claimable(share: ShareReading, account: AccountState, now: int) -> GrowingAmount:
     """Compute an account's claimable income, excluding what it has assigned to others."""
     part = Fraction(account.balance - account.assigned, share.supply or 1)
     rates = (Rate(since, usd6 * part) for since, usd6 in stream_rates(share, now))
-    return GrowingAmount(account.earned // EARNED_SCALE, tuple(rates))
+    instalments = running_instalments(share.instalments, now, part)
+    return GrowingAmount(account.earned // EARNED_SCALE, tuple(rates), instalments)
 
 
 @dataclass(frozen=True)

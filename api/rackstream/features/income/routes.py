@@ -12,6 +12,7 @@ from starlette.exceptions import HTTPException
 from rackstream.domain.signing.codec import parse_address
 from rackstream.errors import InvalidInput, Malformed
 from rackstream.features.clusters.reader.blocks import ChainReader
+from rackstream.features.income.instalments import plan_release
 from rackstream.features.income.plans.claims import plan_payee
 from rackstream.features.income.schemas import (
     IncomeAnswer,
@@ -49,6 +50,14 @@ async def get_payee(request: Request, address: str, clusters: str, payee: str) -
     return await next_step(
         request, await plan_payee(platform, owner, parse_clusters(clusters)[0], to)
     )
+
+
+@routes.order("/release", "Release the late instalments")
+async def get_release(request: Request, address: str, clusters: str) -> Response:
+    """The transaction that passes a cluster's instalments that are due to its holders' stream."""
+    parse_address(address, "address")
+    plan = await plan_release(site_of(request).platform, parse_clusters(clusters)[0])
+    return await next_step(request, plan)
 
 
 @routes.page("/portfolio/{address}/payments")

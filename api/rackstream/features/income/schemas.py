@@ -10,7 +10,7 @@ from pydantic import Field
 
 from rackstream.chain.views import Block, TrancheState
 from rackstream.features.clusters.reader.blocks import ClusterReading
-from rackstream.features.clusters.schemas import IncomeRate, income_rates
+from rackstream.features.clusters.schemas import IncomeRate, Streaming, income_rates
 from rackstream.features.income.reader import HoldingRow, PortfolioPage
 from rackstream.kit.json_fields import ShareAmount, Usd6Amount
 from rackstream.schemas import (
@@ -137,8 +137,9 @@ class PortfolioShare(Row):
     payee: Account = Field(description="The address that receives the claimed income.")
     rates: list[IncomeRate] = Field(
         description="How fast `earnedUsd6` grows, now and later, even during a freeze. The last"
-        " rate is 0, and starts when all received income has been released."
+        " rate is 0. Instalments are added as they are released."
     )
+    streaming: Streaming = Field(description="This holding's part of the income that is to come.")
 
 
 class PortfolioAnswer(Model):
@@ -162,6 +163,9 @@ class PortfolioAnswer(Model):
     rates: list[IncomeRate] = Field(
         description="The current and future rates at which `claimableUsd6` grows. Excludes frozen"
         " income."
+    )
+    streaming: Streaming | None = Field(
+        description="The income that is to come, without frozen holdings. Null without a holding."
     )
     holdings: list[PortfolioShare] = Field(
         description="The clusters in which the address has shares or has earned income, sorted by"
@@ -255,6 +259,7 @@ def portfolio_answer(block: Block, page: PortfolioPage, total_usd6: int | None) 
         claimed_usd6=sum(row.account.claimed_usd6 for row in page.rows),
         earned_usd6=sum(row.earned for row in page.rows),
         rates=income_rates(page.claimable.rates),
+        streaming=Streaming.of(page.claimable) if page.rows else None,
         holdings=[_holding(row) for row in page.rows],
     )
 
@@ -277,4 +282,5 @@ def _holding(row: HoldingRow) -> PortfolioShare:
         held_usd6=row.claimable.usd6 - row.ready.usd6,
         earned_usd6=row.earned,
         rates=income_rates(row.claimable.rates),
+        streaming=Streaming.of(row.claimable),
     )

@@ -11,6 +11,7 @@ from rackstream.chain.plan import Plan, rechecked
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import IncomeKind
 from rackstream.errors import Conflict, InvalidInput, NotAuthorised, NotFound, OutOfRange
+from rackstream.features.income.instalments import DirectPayments, stream_terms
 from rackstream.features.leases.reader.curtailments import Curtailment
 from rackstream.features.power.reader import (
     Payment,
@@ -49,10 +50,13 @@ async def pay_once(
         )
     reference = f"{purpose} {epochs[0]}-{epochs[-1]}".encode().ljust(32, b"\0")
     text = f"Pay cluster {cluster_id} {price(usd6)} for the hours {period_of(epochs)}."
-    waterfall = platform.waterfall
+    payments = await DirectPayments.to(platform, cluster_id)
+    first_day = epochs.start // 24
+    day_count = payments.day_count(range(first_day, first_day + ceil(len(epochs) / 24)))
     return Plan.of(
-        await platform.approval(sender, waterfall, usd6),
-        waterfall.step("receiveIncome", cluster_id, usd6, IncomeKind.OTHER, reference, text=text),
+        await platform.approval(sender, platform.waterfall, usd6),
+        payments.step(usd6, IncomeKind.OTHER, reference, day_count=day_count, text=text),
+        terms=stream_terms(day_count),
     )
 
 

@@ -28,6 +28,7 @@ from rackstream.chain.views import (
     Block,
     Cluster,
     ClusterSpec,
+    InstalmentPlan,
     MeterReading,
     StreamState,
     TrancheState,
@@ -65,7 +66,8 @@ _Result = TypeVar("_Result")
 @dataclass(frozen=True, slots=True)
 class ShareReading:
     """The state of a cluster's share token. `ends` has the end time and rate of each income stream.
-    These times are on a clock that stands still while nobody holds shares."""
+    These times are on a clock that stands still while nobody holds shares. `instalments` is the
+    income that the waterfall holds back for the stream."""
 
     address: Address
     name: str
@@ -73,6 +75,7 @@ class ShareReading:
     supply: int
     stream: StreamState
     ends: tuple[tuple[int, int], ...]
+    instalments: InstalmentPlan = field(default_factory=InstalmentPlan)
 
 
 @dataclass(frozen=True, slots=True)
@@ -373,14 +376,21 @@ class _Contracts:
         share = await self._share_of(cluster_id, at)
         if share is None:
             return None
-        (name, symbol), supply, stream, ends = await asyncio.gather(
+        (name, symbol), supply, stream, ends, instalments = await asyncio.gather(
             self._name_of(share, at),
             share.total_supply(block=at),
             share.stream_state(block=at),
             share.stream_ends(block=at),
+            self._platform.instalments(cluster_id, block=at),
         )
         return ShareReading(
-            address=share.address, name=name, symbol=symbol, supply=supply, stream=stream, ends=ends
+            address=share.address,
+            name=name,
+            symbol=symbol,
+            supply=supply,
+            stream=stream,
+            ends=ends,
+            instalments=instalments,
         )
 
     async def _name_of(self, share: ClusterShare, at: int) -> tuple[str, str]:

@@ -1,0 +1,29 @@
+"""Tells a holder that nobody releases its cluster's instalments."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from rackstream.domain.revenue.earned_income import BOUNDARY_SECONDS
+from rackstream.features.income.reader import PortfolioPage
+from rackstream.features.notices.notice import WARNING, Action, Kind, Notice
+from rackstream.formatting import UNIT, cents, utc
+
+
+def warn_late_instalments(page: PortfolioPage, now: int) -> Iterator[Notice]:
+    """A release is late once the previous instalment has streamed. Keepers can leave instalments
+    below a dollar to the next distribution."""
+    for row in page.rows:
+        plan = row.share.instalments
+        is_late = plan.is_releasable(now - BOUNDARY_SECONDS)
+        if not (is_late and plan.daily_usd6 >= UNIT and row.claimable.held_usd6):
+            continue
+        cluster_id = row.cluster.reading.id
+        text = (
+            f"{cents(row.claimable.held_usd6)} of your income waits in daily instalments. One was"
+            f" due on {utc(plan.due_at)}, and no keeper has released it. Anybody can, once a day."
+        )
+        command = f"rackstream income distribute {cluster_id}"
+        action = Action("Release it", f"/portfolio/{page.owner}", command, wallet_route="release")
+        since = plan.releasable_at + BOUNDARY_SECONDS
+        yield Notice(Kind.LATE_INSTALMENTS, WARNING, cluster_id, text, action, since=since)

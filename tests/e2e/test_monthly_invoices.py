@@ -1,0 +1,123 @@
+"""An owner's first four months, from January on. Her customer pays each month's rent on the 3rd."""
+
+import time
+from datetime import UTC, date, datetime, timedelta
+from itertools import pairwise
+
+import pytest
+
+import rackstream
+
+USD = 10**6
+DAY = 86_400
+DAILY_RENT = 1_000
+SHARES = 1_000
+SPEC = {"tariff": "$0/kWh", "contractedRate": "$0.50/GPU-hour", "reserveShare": "0%"}
+DAILY_INCOME = DAILY_RENT - 8 * 24 * 0.5
+
+
+@pytest.fixture(scope="module")
+def platform():
+    with rackstream.local(quiet=True, long_run=True) as platform:
+        yield platform
+
+
+def earned(platform, account):
+    return platform.portfolio(account).earned_usd6 / USD
+
+
+def value_per_share(platform, account):
+    (position,) = platform.portfolio(account).positions
+    return position.book_usd6 / position.units
+
+
+def trade_at_value(platform, seller, buyer, shares):
+    price = round(value_per_share(platform, platform.accounts[0]), 4)
+    platform.as_account(seller).sell("MINE", shares, price=price, taker=buyer).send()
+    platform.as_account(buyer).buy("MINE", shares).send()
+    return price
+
+
+@pytest.fixture(scope="module")
+def months(platform):
+    """The holders' income on each day, and a trader's result from the 15th of March to April's."""
+    owner, trader = platform.accounts[:2]
+    year = platform.advance(seconds=1).year + 1
+    new_year = datetime(year, 1, 1, tzinfo=UTC)
+    platform.advance(seconds=(new_year - platform.advance(seconds=1)).total_seconds() - 600)
+    platform.create_cluster(
+        "Lab", "MINE", gpus=8, model="H100", holders={owner: SHARES}, spec=SPEC
+    ).send()
+    for account in (owner, trader):
+        platform.fund(account, 200_000)
+
+    incomes = {}
+    prices = []
+    streamed_usd6 = 0
+    for number in range((date(year, 5, 10) - new_year.date()).days):
+        today = new_year.date() + timedelta(number)
+        if today.day == 3 and today.month > 1:
+            last = today - timedelta(3)
+            rent = DAILY_RENT * last.day
+            platform.pay("MINE", rent, first_day=last.replace(day=1), last_day=last).send()
+        if today == date(year, 3, 15):
+            prices.append(trade_at_value(platform, owner, trader, 100))
+        if today == date(year, 4, 15):
+            prices.append(trade_at_value(platform, trader, owner, 100))
+        platform.simulate("MINE", days=1, utilisation=0.7, revenue=0)
+        before_usd6 = streamed_usd6
+        streamed_usd6 = platform.cluster("MINE").streamed_usd6
+        incomes[today] = (streamed_usd6 - before_usd6) / USD
+    return incomes, prices
+
+
+def test_income__after_the_first_months_invoice__streams_on_every_day(months):
+    incomes, _ = months
+    later = [income for day, income in incomes.items() if (day.month, day.day) >= (2, 3)]
+
+    assert min(later) > 0.7 * DAILY_INCOME
+
+
+def test_income__any_two_days__is_at_most_four_days_income(months):
+    incomes = list(months[0].values())
+
+    assert max(map(sum, pairwise(incomes))) <= 4 * DAILY_INCOME
+
+
+def test_trader__buys_and_sells_at_the_shown_value__gets_the_income_of_her_days(platform, months):
+    _, (bought, sold) = months
+    spec = platform.cluster("MINE").specification
+    depreciation = 31 * DAY * spec.price_paid_usd6 / spec.depreciation_life_seconds / USD
+
+    gain = earned(platform, platform.accounts[1]) + 100 * (sold - bought)
+
+    assert gain == pytest.approx((31 * DAILY_INCOME - depreciation) * 100 / SHARES, rel=0.02)
+
+
+def test_statement__with_instalments__agrees_with_the_portfolio(platform, months):
+    trader = platform.accounts[1]
+
+    assert platform.statement(owner=trader).earned.usd6 / USD == pytest.approx(
+        earned(platform, trader), abs=1e-5
+    )
+
+
+def test_advance__three_days__releases_each_days_instalment(platform, months):
+    before = platform.cluster("MINE")
+
+    platform.advance(days=3)
+
+    streamed_usd6 = platform.cluster("MINE").streamed_usd6 - before.streamed_usd6
+    assert streamed_usd6 == pytest.approx(3 * before.streaming.per_day_usd6, rel=0.02)
+
+
+def test_local__the_node_moves_the_clock__releases_by_itself(platform, months):
+    held_usd6 = platform.contract("Waterfall").functions.instalments(1).call
+
+    before = held_usd6()
+    platform.web3.provider.make_request("evm_increaseTime", [DAY])
+
+    deadline = time.monotonic() + 120
+    while held_usd6() == before and time.monotonic() < deadline:
+        time.sleep(0.2)
+    assert held_usd6()[0] == before[0] - before[1]
