@@ -132,23 +132,21 @@ def hand_over(site):
         with chdir(site.folder / "first"):
             return run("status").output
 
-    assert "withdraw-costs" not in duties()
     proposed = site.by(
         HOLDER, f"vote propose 1 --operator {SUCCESSOR} --dismiss-operator {OPERATOR}"
     )
-    state = site.read(lambda chain: chain.waterfall.state(1))
-    unwithdrawn = f"not withdrawn ${state.operator_earned // USD:,}."
-    assert unwithdrawn in proposed
-    assert unwithdrawn in duties()
+    assert "keeps the pay for its own hours" in proposed
     site.vote(proposed)
     site.wait(14 * 86_400)
-    site.by(OPERATOR, "income withdraw-costs 1")
     assert "withdraw-costs" not in duties()
     for line in re.findall(
         r"`rackstream (consent execute .*?)`", site.at("first", "consent list 1")
     ):
         site.by(SUCCESSOR, line)
     assert "no final cost" in site.by(SUCCESSOR, "income withdraw-costs 1")
+    assert "withdraw-costs" in duties()
+    site.by(OPERATOR, "income withdraw-costs 1")
+    assert "withdraw-costs" not in duties()
     assert "is not" in site.by(SPONSOR, f"cluster dismiss-operator 1 --who {OPERATOR}")
 
 

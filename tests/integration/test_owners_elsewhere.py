@@ -27,6 +27,7 @@ from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
 from rackstream.domain.telemetry.reports import possession_message
 from rackstream.domain.telemetry.samples import Sample, SampleBatch, sign_batch
 from rackstream.features.auctions import plans as auctions
+from rackstream.features.auctions.reader import read_sale
 from rackstream.features.clusters import plans as clusters
 from rackstream.features.clusters.cluster_file import ClusterFile
 from rackstream.features.clusters.offering_terms import (
@@ -275,7 +276,10 @@ async def test_cluster__on_a_test_network__is_offered_voted_on_and_auctioned(net
     network.later(60 * DAY)
     await send(lender, auctions.enforce, 1, None, 5_000 * USD)
     await send(holder, auctions.bid, 1, 25_000 * USD)
-    network.later(30 * DAY)
+    network.later(29 * DAY)
+    sale, _ = await read_sale(platform, 1)
+    await network.until(sale.auction.last_call_ends_at, step=120)
+    network.later(DAY)
     await network.until(is_bid_returned, step=120)
     await send(lender, lending.claim, 1, lender.address)
 

@@ -27,6 +27,7 @@ from rackstream.features.clusters.offering_terms import (
     MAX_OPEN_SECONDS,
     MAX_PRINCIPAL_USD6,
 )
+from rackstream.features.clusters.reader.operator_pay import KEPT_SECONDS, MAX_TERMS
 from rackstream.features.income.reader import FROZEN_WHOLE
 from rackstream.features.leases.plans import MAX_LEASE_GPUS, MAX_OFFER_SECONDS
 from rackstream.features.leases.risks import OUTAGE_HOURS
@@ -73,6 +74,8 @@ def solidity_constant(file_and_name):
         (MAX_DAYS * DAY_SECONDS, "Prepayments.MAX_SECONDS"),
         (MIN_USD6, "Prepayments.MIN_USD6"),
         (CLOSING_SECONDS, "Parameters.AUCTION_CLOSING_SECONDS"),
+        (KEPT_SECONDS, "WaterfallOperators.KEPT_SECONDS"),
+        (MAX_TERMS, "ClusterRegistry.MAX_OPERATOR_TERMS"),
         (CALL_SECONDS, "Parameters.AUCTION_EXTENSION_SECONDS"),
         (CALL_CLOSING_SECONDS, "Parameters.CALL_CLOSING_SECONDS"),
         (BIDDING_SECONDS, "Auction.BIDDING_SECONDS"),

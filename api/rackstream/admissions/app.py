@@ -63,6 +63,9 @@ class ApprovalBody(Model):
     )
     investor_class: Literal["retail", "professional", "institution"]
     days: int = Field(365, ge=1, le=3_650, description="How many days the admission lasts.")
+    allow_contract: bool = Field(
+        False, description="Set this to admit a contract that is no wallet, such as a pool."
+    )
     add_wallet: bool = Field(False, description="Set this to add a wallet to an existing investor.")
     reinstate: bool = Field(
         False, description="Set this to admit an investor or wallet that was revoked."
@@ -235,6 +238,7 @@ async def post_approval(request: Request, code: _Code, body: ApprovalBody) -> Ap
         investor_class=group,
         days=body.days,
         add_wallet=body.add_wallet,
+        allow_contract=body.allow_contract,
         reinstate=body.reinstate,
     )
     service = _service(request)

@@ -22,6 +22,7 @@ from rackstream.errors import Conflict, NotAuthorised, NotFound
 from rackstream.features.share_loans.plans.context import ShareLoanContext
 from rackstream.features.shares.admissions import read_standings
 from rackstream.features.shares.contract import TEST_COUNTRY, InvestorClass, investor_id_of
+from rackstream.features.shares.contract_holders import NotAWallet, contract_risk
 from rackstream.store.investors.applications import Application, ApplicationStore
 from rackstream.types import DAY_SECONDS
 
@@ -44,6 +45,7 @@ class Approval:
     days: int = 365
     add_wallet: bool = False
     reinstate: bool = False
+    allow_contract: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -165,6 +167,9 @@ class Decisions:
         standing = standings[application.wallet]
         if standing.is_revoked and not approval.reinstate:
             raise Conflict("this investor or wallet was revoked: admit it again with --reinstate")
+        is_checked = not known and not approval.allow_contract
+        if is_checked and (risk := await contract_risk(self._platform.client, application.wallet)):
+            raise NotAWallet(application.wallet, risk)
         others = standing.wallets or await self._store.find(
             investor_id=investor_id, state="approved"
         )

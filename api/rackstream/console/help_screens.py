@@ -24,7 +24,7 @@ ROLES: Final = {
     "Holder": "portfolio claim balance notices statement transfer pledges encumber release",
     "Trader": "offers trades buy sell cancel offerings offering subscribe unsubscribe",
     "Voter": "proposals delegate propose vote withdraw_proposal execute_proposal complete_proposal",
-    "Lender": "loans loan lend enforce auction bid withdraw_bid",
+    "Lender": "loans loan lend enforce auction bid close_auction withdraw_bid",
     "Borrower": "share_loans borrow repay",
     "Customer": "leases price_index rent extend end_lease pay prepay prepayments"
     " refund_prepayments",

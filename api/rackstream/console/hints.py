@@ -13,6 +13,7 @@ from rackstream.kit.cli.accounts import name_of
 
 VERB_OF_COMMAND: Final = {
     "auction bid": "bid",
+    "auction close": "close_auction",
     "auction cure": "cure",
     "auction enforce": "enforce",
     "auction view": "auction",

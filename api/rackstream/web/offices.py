@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -9,9 +10,9 @@ from typing import Final, NamedTuple
 from fastapi import Request, Response
 
 from rackstream.domain.signing.codec import parse_address
-from rackstream.features.clusters.handover import unwithdrawn_usd6
 from rackstream.features.clusters.reader.blocks import BlockReader
 from rackstream.features.clusters.reader.figures import ClusterPage
+from rackstream.features.clusters.reader.operator_pay import read_withdrawable_usd6
 from rackstream.features.duties.reader import Job
 from rackstream.features.income.plans.waterfall import plan_cost_withdrawal
 from rackstream.features.notices.notice import Notice
@@ -26,16 +27,13 @@ routes: Final = Routes(Path(__file__).parent)
 
 
 class Office(NamedTuple):
-    """An address's roles in one cluster. `notices` are the cluster's own, not its duties."""
+    """An address's roles in one cluster. `notices` are the cluster's own, not its duties.
+    `pay_usd6` is the running cost that the address can withdraw now."""
 
     cluster: ClusterPage
     jobs: Sequence[Job]
     notices: Sequence[Notice]
-
-    @property
-    def pay_usd6(self) -> int:
-        """The running cost that the address can withdraw now."""
-        return unwithdrawn_usd6(self.cluster.reading.income) if Job.OPERATOR in self.jobs else 0
+    pay_usd6: int
 
 
 async def read_offices(site: Site, reading: BlockReader, owner: Address) -> list[Office]:
@@ -44,11 +42,21 @@ async def read_offices(site: Site, reading: BlockReader, owner: Address) -> list
     shown = sorted(key for key in jobs if key <= reading.cluster_count)[-ROWS:]
     clusters = await reading.by_id(shown)
     notices = await site.get(NoticeReader).read_many(reading, shown)
+    block = reading.block
+    operated = [key for key in shown if Job.OPERATOR in jobs[key]]
+    amounts = await asyncio.gather(
+        *(
+            read_withdrawable_usd6(site.platform, key, owner, block.time, block.number)
+            for key in operated
+        )
+    )
+    pay_usd6 = dict(zip(operated, amounts, strict=True))
     return [
         Office(
             cluster=ClusterPage(clusters[key], reading.block.time),
             jobs=[job for job in Job if job in jobs[key]],
             notices=notices[key],
+            pay_usd6=pay_usd6.get(key, 0),
         )
         for key in shown
     ]

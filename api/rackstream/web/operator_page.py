@@ -18,6 +18,7 @@ from rackstream.domain.telemetry.epochs import epoch_at, epoch_end, epoch_start
 from rackstream.domain.telemetry.nodes import NodeStates
 from rackstream.errors import ContractReverted
 from rackstream.features.clusters.reader.figures import ClusterPage
+from rackstream.features.clusters.reader.operator_pay import OperatorPay
 from rackstream.formatting import CENT, dollars
 from rackstream.kit.web.filters import moment
 from rackstream.types import GRACE_SECONDS, Address, ClusterId, Epoch
@@ -30,6 +31,7 @@ _MAX_EPOCHS: Final = 64
 
 class Actor(Enum):
     OPERATOR = "You"
+    FORMER_OPERATOR = "A former operator"
     REPORTERS = "Reporters"
     KEEPER = "The keeper, or anybody"
     ARBITER = "The arbiter"
@@ -113,7 +115,7 @@ def node_tasks(nodes: NodeStates | None) -> list[OperatorTask]:
 
 
 def operator_tasks(
-    cluster: ClusterPage, due: DueCalls, tranches: Sequence[TrancheState]
+    cluster: ClusterPage, due: DueCalls, tranches: Sequence[TrancheState], pay: OperatorPay
 ) -> list[OperatorTask]:
     """List what is due for a cluster now, and who should do it."""
     reading = cluster.reading
@@ -151,13 +153,23 @@ def operator_tasks(
                 is_problem=True,
             )
         )
-    covered = income.operator_earned - income.operator_paid
+    covered = pay.in_office_usd6(now)
     if covered >= CENT:
         tasks.append(
             OperatorTask(
                 Actor.OPERATOR,
                 f"Withdraw {dollars(covered)}",
                 "This running cost is final and covered by income.",
+                f"rackstream income withdraw-costs {number} --account YOURS",
+                wallet_route="withdraw-costs",
+            )
+        )
+    if (kept := pay.kept_usd6(now)) >= CENT:
+        tasks.append(
+            OperatorTask(
+                Actor.FORMER_OPERATOR,
+                f"Withdraw {dollars(kept)}",
+                "This is the pay for its hours before the change of operator.",
                 f"rackstream income withdraw-costs {number} --account YOURS",
                 wallet_route="withdraw-costs",
             )

@@ -24,6 +24,7 @@ from rackstream.errors import (
 )
 from rackstream.features.clusters.reader.blocks import ChainReader
 from rackstream.features.clusters.reader.figures import ClusterPage
+from rackstream.features.clusters.reader.operator_pay import read_operator_pay
 from rackstream.features.leases.reader.cache import LeaseCache
 from rackstream.features.notices.leases import lease_duties
 from rackstream.features.portfolios.routes import rates_of
@@ -68,10 +69,17 @@ async def get_operator(request: Request, cluster_id: str) -> Response:
         OperatorTask(Actor.OPERATOR, duty.label, duty.text, duty.action.command)
         for duty in await lease_duties(site.get(LeaseCache), reading, found.id)
     ]
-    tasks = [*node_tasks(nodes), *for_lessees, *operator_tasks(cluster, due, tranches)]
+    pay = await read_operator_pay(site.platform, found.id, reading.block.number)
+    tasks = [*node_tasks(nodes), *for_lessees, *operator_tasks(cluster, due, tranches, pay)]
     sold = sales_section(await site.get(SalesCache).find(reading, number))
     return site.page(
-        "operator.html", reading=reading, cluster=cluster, tasks=tasks, nodes=nodes, sold=sold
+        "operator.html",
+        reading=reading,
+        cluster=cluster,
+        tasks=tasks,
+        nodes=nodes,
+        sold=sold,
+        pay=pay,
     )
 
 

@@ -111,6 +111,9 @@ def test_advice__default_with_two_loans__leads_the_junior_lender_to_a_sale(story
         story.stage("nobody has closed the sale")
         assert "can withdraw $93,000.00" in story.follow(BIDDER, "lapsed-bid")
 
+    assert "The last call is made" in story.follow(JUNIOR, "auction")
+    story.stage("the last call runs")
+    platform.advance(days=1)
     story.follow(JUNIOR, "auction")
     story.send("share-loan repay 1", SMALL_HOLDER)
     story.stage("sold, with the collateral of a repaid loan")

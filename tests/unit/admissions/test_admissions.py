@@ -193,7 +193,20 @@ async def test_apply__smart_wallet__needs_its_owners_signature(
         return await admissions.answer(challenge, signature)
 
     assert (await signed_by(Account.create()))["code"] == "bad-signature"
-    assert (await signed_by(applicant))["state"] == "pending"
+    application = await signed_by(applicant)
+    assert application["state"] == "pending"
+    assert (await admissions.approve(application, investorId=INVESTOR_ID))["state"] == "approved"
+
+
+async def test_approve__contract_that_is_no_wallet__needs_the_option(admissions, applicant):
+    application = await admissions.apply(applicant)
+    networks.active_provider.make_request("anvil_setCode", [applicant.address, "0x5f5ffd"])
+
+    refusal = await admissions.approve(application, investorId=INVESTOR_ID)
+    approval = await admissions.approve(application, investorId=INVESTOR_ID, allowContract=True)
+
+    assert "--allow-contract" in refusal["detail"]
+    assert approval["state"] == "approved"
 
 
 async def test_apply__precompile_that_echoes__is_refused(admissions):

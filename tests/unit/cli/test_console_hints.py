@@ -23,7 +23,8 @@ ME = WELL_KNOWN_ACCOUNTS[1]
         ("vote propose 2 --dismiss-operator 0xab", "propose(2, dismiss_operator='0xab')"),
         ("auction cure 1 --loan 2", None),
         ("vote list 1 --json", None),
-        ("auction close 1", None),
+        ("auction close 1", "close_auction(1)"),
+        ("auction withdraw 1 --owner 0xab", None),
         ("local", None),
     ],
 )

@@ -16,6 +16,7 @@ from rackstream.chain.views import (
 )
 from rackstream.features.clusters.reader.blocks import ClusterReading, ReportsReading
 from rackstream.features.clusters.reader.figures import ClusterPage
+from rackstream.features.clusters.reader.operator_pay import OperatorAccount, OperatorPay
 from rackstream.types import EPOCH_SECONDS, Address, ClusterId
 from rackstream.web.operator_page import DueCalls, operator_tasks
 
@@ -29,10 +30,25 @@ REPORTS = ReportsReading(MeterReading(CURRENT_HOUR - 5, 0, 0, 0, 0), CURRENT_HOU
 INCOME = WaterfallState(*[0] * 13)
 
 
+def account_with(usd6: int, kept_until: int = 0) -> OperatorAccount:
+    return OperatorAccount(
+        operator=Address("0x" + "22" * 20),
+        cost_usd6=usd6,
+        due_usd6=usd6,
+        assigned_usd6=usd6,
+        paid_usd6=0,
+        kept_until=kept_until,
+    )
+
+
+NO_PAY = OperatorPay(sitting=account_with(0))
+
+
 def task_titles(
     *,
     due: DueCalls = NOTHING_DUE,
     owed_to_lenders: int = 0,
+    pay: OperatorPay = NO_PAY,
     next_epoch: int = CURRENT_HOUR,
     is_disputed: bool = False,
     **income: int,
@@ -46,7 +62,7 @@ def task_titles(
         None,
     )
     tranche = TrancheState(Address("0x" + "11" * 20), owed_to_lenders, 0)
-    return [one.title for one in operator_tasks(ClusterPage(reading, NOW), due, [tranche])]
+    return [task.title for task in operator_tasks(ClusterPage(reading, NOW), due, [tranche], pay)]
 
 
 def test_operator_tasks__everything_in_time__are_none():
@@ -69,8 +85,7 @@ def test_operator_tasks__money_waits__say_how_much():
     assert task_titles(
         received=90_000_000,
         undistributed=12_500_000,
-        operator_earned=7_000_000,
-        operator_paid=4_000_000,
+        pay=OperatorPay(sitting=account_with(3_000_000)),
         owed_to_lenders=2_000_000,
         due=DueCalls(final_epochs=2, for_holders=11_000_000, is_spec_due=True),
     ) == [
@@ -80,6 +95,14 @@ def test_operator_tasks__money_waits__say_how_much():
         "Pay lenders $2.00",
         "Apply the new specification",
     ]
+
+
+def test_operator_tasks__former_operators_pay__is_the_successors_only_once_it_is_left():
+    left = account_with(1_000_000, kept_until=NOW)
+    kept = account_with(5_000_000, kept_until=NOW + 1)
+    pay = OperatorPay(sitting=account_with(3_000_000), former=[left, kept])
+
+    assert task_titles(pay=pay) == ["Withdraw $4.00", "Withdraw $5.00"]
 
 
 def test_operator_tasks__distribution_fails__is_a_problem():

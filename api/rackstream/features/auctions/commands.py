@@ -84,6 +84,7 @@ async def close(run: Run, cluster_id: int) -> None:
     from rackstream.features.auctions import messages, plans
     from rackstream.features.auctions.reader import read_sale
     from rackstream.formatting import utc
+    from rackstream.option_names import uses_keywords
     from rackstream.types import EPOCH_SECONDS
 
     platform = run.platform
@@ -94,7 +95,10 @@ async def close(run: Run, cluster_id: int) -> None:
         run.say(messages.describe_stage(sale, block.time))
     if sale.schedule.is_called(block.time):
         start = utc(sale.schedule.next_step_from(block.time))
-        run.say(f"Keepers close it. Or run `rackstream auction close {cluster_id}` from {start}.")
+        step = f"rackstream auction close {cluster_id}"
+        if uses_keywords():
+            step = f"close_auction({cluster_id})"
+        run.say(f"Keepers close it. Or run `{step}` from {start}.")
     if last_epoch := (await platform.cluster(cluster_id)).last_epoch:
         income = await platform.waterfall.state(cluster_id)
         if note := messages.describe_reserve(income, (last_epoch + 1) * EPOCH_SECONDS):

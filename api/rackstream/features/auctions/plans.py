@@ -23,7 +23,7 @@ from rackstream.types import DAY_SECONDS, Address
 
 _BINDING: Final = (
     "You pay the whole bid now, and cannot take it back while it leads. You can withdraw it if you"
-    " are outbid, or if the auction is not closed in time: at most 18 days after its end."
+    " are outbid, or if the auction is not closed in time, at the latest 18 days after its end."
 )
 _ENFORCED: Final = "Once no loan is in default, anybody can end the auction without a sale."
 _LAST_CALL: Final = (

@@ -1,36 +1,64 @@
-"""Describes the pay and the keys that are at stake when a cluster's operator changes.
-
-The Waterfall owes running costs to the operator's role, not to the account that earned them.
-"""
+"""Describes the pay and the keys that are at stake when a cluster's operator changes."""
 
 from __future__ import annotations
 
+from typing import Final
+
 from rackstream.chain import roles
+from rackstream.chain.plan import NEXT_BLOCK, Step
 from rackstream.chain.platform import Platform
-from rackstream.chain.views import WaterfallState
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.domain.telemetry.gpu_set import GpuSet
+from rackstream.errors import ContractReverted
 from rackstream.features.clusters.gpu_differences import agents_of
-from rackstream.formatting import abridged, dollars
+from rackstream.features.clusters.reader.operator_pay import MAX_TERMS, read_operator_pay
+from rackstream.formatting import CENT, abridged, dollars
+
+TERMS_USED_UP: Final = (
+    f"The contracts record only {MAX_TERMS} past operators of a cluster. All later ones share one"
+    " account, so each can withdraw the pay that the others leave."
+)
 
 
-def unwithdrawn_usd6(state: WaterfallState) -> int:
-    return state.operator_earned - state.operator_paid
-
-
-def describe_operator_pay(cluster_id: int, state: WaterfallState) -> list[str]:
-    sentences = []
-    if usd6 := unwithdrawn_usd6(state):
+async def describe_operator_pay(platform: Platform, cluster_id: int) -> list[str]:
+    """Say what a change of operator does to the running costs that are not paid out yet."""
+    pay = await read_operator_pay(platform, cluster_id)
+    account = pay.sitting
+    sentences = [TERMS_USED_UP] if len(pay.former) >= MAX_TERMS - 1 else []
+    if pay.passes_on and account.ready_usd6:
         sentences.append(
-            f"The operator has not withdrawn {dollars(usd6)} of its pay, which a new operator could"
-            f" take. It should run `rackstream income withdraw-costs {cluster_id}` first."
+            f"The operator has not withdrawn {dollars(account.ready_usd6)} of its pay, which a new"
+            f" operator could take. It should run `rackstream income withdraw-costs {cluster_id}`"
+            " first."
         )
-    if state.operator_shortfall:
+    if account.uncovered_usd6:
+        fate = "stays the old operator’s, but later income pays its successor’s hours first"
+        if pay.passes_on:
+            fate = "goes to whoever is the operator when it is paid"
         sentences.append(
-            f"Income has not yet covered {dollars(state.operator_shortfall)} of running costs. That"
-            " amount goes to whoever is the operator when it is paid."
+            f"Income has not yet covered {dollars(account.uncovered_usd6)} of running costs. That"
+            f" amount {fate}."
         )
     return sentences
+
+
+async def distribution_before_change(
+    platform: Platform, cluster_id: int, min_usd6: int = CENT
+) -> Step | None:
+    """Build the step that sets waiting income aside for the outgoing operator. After the change,
+    that income would cover its successor's hours first. A failing step must not block a change."""
+    if platform.deployment.is_before_0_9:
+        return None
+    waterfall = platform.waterfall
+    state = await waterfall.state(cluster_id, block=NEXT_BLOCK)
+    if min(state.undistributed, state.operator_shortfall) < min_usd6:
+        return None
+    try:
+        await waterfall.read("distribute", cluster_id, block=NEXT_BLOCK)
+    except ContractReverted:
+        return None
+    text = f"Distribute the income of cluster {cluster_id}, so that it pays the present operator."
+    return waterfall.step("distribute", cluster_id, text=text)
 
 
 async def warn_of_kept_keys(platform: Platform, before: GpuSet, after: GpuSet) -> list[str]:

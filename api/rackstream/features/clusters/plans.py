@@ -21,7 +21,7 @@ from rackstream.domain.terms import Risk, grave_risk, ordinary_risk
 from rackstream.errors import Conflict, Incoherent, NotFound
 from rackstream.features.clusters import spec_changes
 from rackstream.features.clusters.cluster_file import ClusterFile
-from rackstream.features.clusters.handover import describe_operator_pay
+from rackstream.features.clusters.handover import describe_operator_pay, distribution_before_change
 from rackstream.features.clusters.messages import DIRECT_CLUSTER, FIXED_ISSUER, both_offices
 from rackstream.features.clusters.reader.registry import (
     find_registered,
@@ -184,9 +184,12 @@ async def appoint(
     other = {roles.TRUSTEE: roles.TRANSFER_AGENT, roles.TRANSFER_AGENT: roles.TRUSTEE}.get(power)
     has_both = other and await platform.authority.has_role(roles.over(other, cluster_id), who)
     terms: list[str] = [grave_risk(both_offices(who))] if has_both else []
+    distribution = None
     if power == roles.OPERATOR:
-        terms += describe_operator_pay(cluster_id, await platform.waterfall.state(cluster_id))
-    return Plan.of(platform.authority.step("grantRole", role, who, 0, text=text), terms=terms)
+        terms += await describe_operator_pay(platform, cluster_id)
+        distribution = await distribution_before_change(platform, cluster_id)
+    grant = platform.authority.step("grantRole", role, who, 0, text=text)
+    return Plan.of(distribution, grant, terms=terms)
 
 
 async def dismiss_operator(
@@ -200,8 +203,9 @@ async def dismiss_operator(
         raise _needs_consent(cluster_id, f"request {cluster_id} --dismiss-operator {who}")
     text = f"Dismiss {who} as {roles.name_of(role)}."
     return Plan.of(
+        await distribution_before_change(platform, cluster_id),
         platform.authority.step("revokeRole", role, who, text=text),
-        terms=describe_operator_pay(cluster_id, await platform.waterfall.state(cluster_id)),
+        terms=await describe_operator_pay(platform, cluster_id),
     )
 
 

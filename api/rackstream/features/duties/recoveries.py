@@ -66,6 +66,11 @@ class Recovery:
                 return self._agents_appointment(members)
             action = self._agents_action()
             return _step(members, agent, action.label, action.command)
+        if self.order.dismissed_agent:
+            if not members.of(agent):
+                return self._agents_appointment(members)
+            command = f"rackstream legal-order adopt {self.order.order_id}"
+            return _step(members, agent, f"Adopt the recovery to {self.order.to}", command)
         if self.order.status is OrderStatus.CONFIRMED:
             text = f"Execute the order, from {utc(self.order.executable_at)} on"
             command = f"rackstream legal-order execute {self.order.order_id}"

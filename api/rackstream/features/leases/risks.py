@@ -67,6 +67,8 @@ def _describe_remedy(offer: LeaseOffer, gpus: int, hours: range) -> str:
     rent_usd6 = gpus * len(hours) * offer.price_usd6_per_gpu_hour
     fee_up_usd6 = -(-rent_usd6 * offer.end_fee_bps // BPS)
     fee = f"up to {price(fee_up_usd6)}" if fee_up_usd6 else "nothing"
+    if fee_up_usd6:
+        fee += ", even if the operator locks you out"
     return f"Missing GPUs are refunded day by day. Leaving early costs {fee}."
 
 

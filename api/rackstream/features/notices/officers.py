@@ -25,6 +25,7 @@ class OfficerReader:
     def __init__(
         self, platform: Platform, role_reader: RoleReader, orders: OpenOrderReader
     ) -> None:
+        self._platform = platform
         self._orders = orders
         self._has_safeguards = has_safeguards(platform)
         self._blocks_everywhere = blocks_everywhere(platform)
@@ -54,12 +55,19 @@ class OfficerReader:
 
     async def against_buyer(self, block: Block, cluster_id: int, buyer: Address) -> list[Notice]:
         """Warn of legal orders that can take what `buyer` is about to pay for."""
-        return [
-            _warn_buyer(order)
+        orders = [
+            order
             for order in await self._orders.of(block, buyer)
             if order.cluster_id == cluster_id
             or (order.kind is OrderKind.RECOVERY and self._blocks_everywhere)
         ]
+        claimed = sum(order.amount for order in orders)
+        if claimed and not self._platform.deployment.is_before_0_9:
+            # Forced transfers take no more than the wallet held at their proposal.
+            share = await self._platform.share(cluster_id)
+            if await share.balance_of(buyer, block=block.number) >= claimed:
+                orders = [order for order in orders if order.kind is OrderKind.RECOVERY]
+        return [_warn_buyer(order) for order in orders]
 
 
 def _warn_buyer(order: Order) -> Notice:

@@ -28,10 +28,18 @@ _TWO_TESTS_SECONDS: Final = 21 * DAY_SECONDS
 """The time for a dispute, a second test of a week, and another dispute. Before contract release
 0.7.0, going live adds only 14 days to the deadline."""
 
-STANDING_OFFER: Final = ordinary_risk(
-    "Your offer stays open if the cluster defaults or is auctioned, when its shares can be"
-    " worth nothing. Cancel it then."
-)
+
+def standing_offer_risk(platform: Platform) -> Risk:
+    """Warn the maker of an offer to buy shares, or to lend against them."""
+    if platform.deployment.is_before_0_9:
+        return ordinary_risk(
+            "Your offer stays open if the cluster defaults or is auctioned, when its shares can be"
+            " worth nothing. Cancel it then."
+        )
+    return ordinary_risk(
+        "Your offer stays open if the cluster defaults, until an auction opens. Its shares can"
+        " then be worth nothing, so cancel it in time."
+    )
 
 
 def refund_warnings(offering: OfferingReading | None) -> list[Risk]:

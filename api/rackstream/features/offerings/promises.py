@@ -10,6 +10,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
+from rackstream.chain.contract_releases import is_before_0_9
 from rackstream.chain.platform import Platform
 from rackstream.domain.revenue.debt_service import first_floor_up
 from rackstream.features.clusters.offering_terms import LoanLimits
@@ -39,6 +40,15 @@ class Promise(NamedTuple):
     without: str
     older: str = ""
 
+
+_LAST_CALL: Final = (
+    "A forced sale also needs a public last call while the stablecoin works, which leaves a day to"
+    " cure the default."
+)
+_SOUND_LOAN: Final = (
+    "that loan is in default, or loans ahead of it that are owed a twentieth of its debt."
+)
+_LONG_TEST: Final = ", and by more if a test takes over a week"
 
 PROMISES: Final = (
     Promise(
@@ -78,8 +88,7 @@ PROMISES: Final = (
     Promise(
         "holders",
         "No sale during a pause",
-        "No sale closes while the cluster’s income is paused, or in the day after. A pause of the"
-        " stablecoin or the chain does not count.",
+        f"No sale closes while the cluster’s income is paused, or in the day after. {_LAST_CALL}",
         "A sale can close while a pause keeps out the income that would stop it.",
     ),
     Promise(
@@ -96,8 +105,7 @@ PROMISES: Final = (
     Promise(
         "lenders",
         "A sale repays sound loans",
-        "A sale leaves a loan short only if lenders forced it, and that loan or one ahead of it is"
-        " in default.",
+        f"A sale leaves a loan short only if lenders forced it, and {_SOUND_LOAN}",
         "In a default, the parties’ own sale can leave you short too, and has no lowest price.",
     ),
     Promise(
@@ -112,8 +120,9 @@ PROMISES: Final = (
         "supplier",
         "Delivered GPUs are paid for",
         "The escrow for GPUs that pass their test by the deadline is due to the supplier at once."
-        " The deadline moves by 30 days when the cluster goes live. Replacing the supplier takes"
-        " the holders’ approval and 14 more days, and is impossible once the cluster is live.",
+        f" The deadline moves by 30 days when the cluster goes live{_LONG_TEST}. Replacing the"
+        " supplier takes the holders’ approval and 14 more days, and is impossible once the"
+        " cluster is live.",
         "Sponsor and trustee can redirect what the supplier has not been paid, even for GPUs that"
         " have passed their test. Leave at least 7 spare days for each test but the last: a dispute"
         " delays the next, and GPUs whose test ends late are not paid for.",
@@ -177,24 +186,31 @@ _FALSE_RECOVERY: Final = (
 NOT_PROMISED: Final = {
     "holders": "An operator can withhold income, and the forced sale that follows can leave you $0."
     " The platform can admit false contracts, and reporters can report false metrics."
-    f" {_FALSE_RECOVERY} If other holders do not vote, a fifth of the shares decides. A supplier"
-    " can keep its advance payment.",
+    f" {_FALSE_RECOVERY} If other holders do not vote, a fifth of the shares decides, even in the"
+    " last minute. A supplier can keep its advance payment.",
     "lenders": "An operator can withhold income, and a sale may not repay you. The platform can"
     " admit false contracts, and reporters can pass GPUs that do not work."
     f" {_FALSE_RECOVERY} Each failed auction takes 30 days.",
     "supplier": "Nobody has to lend the part of the price that loans were to finance. Trustee,"
-    " operator, reporters and arbiter can make good GPUs fail their test, and so can anybody’s"
-    " challenges if the arbiter is slow and a test takes over a week. Until the cluster is live, a"
-    f" vote can replace you. {_FALSE_RECOVERY}",
+    " operator, reporters and arbiter can make good GPUs fail their test. Until the cluster is"
+    f" live, a vote can replace you. {_FALSE_RECOVERY}",
 }
 """Each party's main risks that no promise covers, the largest first. SECURITY.md lists all."""
 
+_BEFORE_0_9: Final = {
+    _LAST_CALL: "A pause of the stablecoin or the chain does not count.",
+    _SOUND_LOAN: "that loan or one ahead of it is in default.",
+    _LONG_TEST: "",
+    "fail their test.": "fail their test, and so can anybody’s challenges if the arbiter is slow"
+    " and a test takes over a week.",
+}
+"""How the texts differ for a Vehicle before release 0.9.0."""
 _WITH_SHORT_MARGIN: Final = {
     "over 30 days late": "over 14 days late",
     "moves by 30 days": "moves by 14 days",
     " and a test takes over a week": "",
 }
-"""How the texts differ for a Vehicle before release 0.7.0."""
+"""How the texts differ further for a Vehicle before release 0.7.0."""
 _WITH_BLOCKS: Final = {
     "recovered in this cluster": "recovered anywhere",
     " Leases are not recovered.": "",
@@ -274,7 +290,9 @@ def promises_of(release: str | None, figures: Figures) -> Promises:
             )
         terms.append((safeguard.parties, term))
     terms += [(party, NotPromised("Not promised", text)) for party, text in NOT_PROMISED.items()]
-    changes = dict(_WITH_SHORT_MARGIN) if release in BEFORE_0_7 else {}
+    changes = dict(_BEFORE_0_9) if is_before_0_9(release) else {}
+    if release in BEFORE_0_7:
+        changes |= _WITH_SHORT_MARGIN
     if figures.blocks_everywhere:
         changes |= _WITH_BLOCKS
     terms = [(parties, _reworded(term, changes)) for parties, term in terms]

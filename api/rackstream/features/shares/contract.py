@@ -61,7 +61,8 @@ class OrderStatus(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Order:
-    """A legal order to move shares (IEnforcement.Order). `amount` is 0 for a wallet recovery."""
+    """A legal order to move shares (IEnforcement.Order). `amount` is 0 for a wallet recovery.
+    An open order with a `dismissed_agent` waits until a transfer agent in office adopts it."""
 
     order_id: int
     cluster_id: int
@@ -73,6 +74,7 @@ class Order:
     owner: Address
     to: Address
     reference: bytes
+    dismissed_agent: Address | None = None
 
 
 @dataclass(frozen=True, slots=True)

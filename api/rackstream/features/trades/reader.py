@@ -18,6 +18,7 @@ from rackstream.domain.signing.codec import to_hex
 from rackstream.features.shares.contract import HoldingRefusal
 from rackstream.features.trades.collateral import CollateralReader, CollateralSale
 from rackstream.features.trades.contract import ShareMarket, ShareOffer
+from rackstream.features.trades.lapsed_offers import read_lapsed
 from rackstream.formatting import UNIT
 from rackstream.kit.caches import BLOCKS_KEPT, cached
 from rackstream.types import Address, ClusterId
@@ -50,9 +51,15 @@ class PostedShareOffer:
     terms: ShareOffer
     left: int
     is_cancelled: bool = False
+    is_lapsed: bool = False
+
+    @property
+    def is_withdrawn(self) -> bool:
+        """Whether its maker has cancelled the offer, or an auction has ended it."""
+        return self.is_cancelled or self.is_lapsed
 
     def is_open(self, now: int) -> bool:
-        return self.left > 0 and not self.is_cancelled and now < self.terms.expires_at
+        return self.left > 0 and not self.is_withdrawn and now < self.terms.expires_at
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,7 +123,7 @@ class TradeBook:
 
     For each cluster, the indexes hold the offers that may be open, the trades, and the last trade
     worth at least REAL_USD6. For each account, they hold its trades, and the clusters whose shares
-    it has offered to buy.
+    it has offered to buy. `lapsed` has the standing offers that an auction has ended.
     """
 
     offers: dict[bytes, PostedShareOffer] = field(default_factory=dict)
@@ -125,6 +132,7 @@ class TradeBook:
     last_real: dict[int, int] = field(default_factory=dict)
     parties: Groups[Address, tuple[ClusterId, int], None] = field(default_factory=Groups)
     bidders: Groups[Address, ClusterId, None] = field(default_factory=Groups)
+    lapsed: Sequence[PostedShareOffer] = ()
 
     def open_offers(self, now: int, cluster_id: int | None = None) -> list[PostedShareOffer]:
         clusters = self.standing.names() if cluster_id is None else [cluster_id]
@@ -152,6 +160,17 @@ class TradeBook:
             standing = book.standing.edit(cluster_id)
             for offer in [offer for offer in standing.values() if not offer.is_open(now)]:
                 del standing[offer.id]
+        return book
+
+    def with_lapsed(self, offer_ids: Sequence[bytes]) -> TradeBook:
+        if not offer_ids:
+            return self
+        lapsed = [replace(self.offers[key], is_lapsed=True) for key in offer_ids]
+        book = replace(
+            self, offers=dict(self.offers), standing=Groups(self.standing), lapsed=lapsed
+        )
+        for offer in lapsed:
+            book.offers[offer.id] = book.standing.edit(offer.terms.cluster_id)[offer.id] = offer
         return book
 
     def _apply(self, event: DecodedEvent) -> int:
@@ -202,7 +221,11 @@ class ShareOfferReader:
         return await self.covered((await self.history(block)).open_offers(now, cluster_id), block)
 
     async def history(self, block: int) -> TradeBook:
-        return TradeBook() if self._books is None else await self._books.at(block)
+        if self._books is None:
+            return TradeBook()
+        book = await self._books.at(block)
+        market = self._platform.get(ShareMarket)
+        return book.with_lapsed(await read_lapsed(self._platform, market, book.standing, block))
 
     async def best_offers(
         self,

@@ -19,8 +19,8 @@ from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.domain.terms import Risk, prefixed
 from rackstream.errors import ContractReverted
 from rackstream.features.clusters.governance import CallKind, governance_of, keeps_promises
-from rackstream.features.clusters.handover import unwithdrawn_usd6
 from rackstream.features.clusters.outlook import cost_terms
+from rackstream.features.clusters.reader.operator_pay import read_operator_pay
 from rackstream.features.loans.contract import Facility
 from rackstream.features.loans.messages.calls import describe_call
 from rackstream.features.loans.plans.calls import VehicleCall
@@ -258,9 +258,11 @@ class DecisionReader:
         return f"The running cost stays at most {cost} a year."
 
     async def _dismissal_effect(self) -> str:
-        state = await self.platform.waterfall.state(self.cluster_id, block=self.block.number)
+        pay = await read_operator_pay(self.platform, self.cluster_id, self.block.number)
+        if not pay.passes_on:
+            return "The operator keeps the pay for its own hours. The running cost stays the same."
         text = "The next operator gets all running costs that are still unpaid."
-        if usd6 := unwithdrawn_usd6(state):
+        if usd6 := pay.sitting.ready_usd6:
             text += f" This one has not withdrawn {dollars(usd6)} of its pay."
         return text
 

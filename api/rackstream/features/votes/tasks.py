@@ -11,10 +11,13 @@ A call that would undo a later repair is never executed.
 from __future__ import annotations
 
 from functools import partial
+from typing import Final
 
 from rackstream.chain.views import Block
 from rackstream.features.clusters.governance import CallKind, ProposalState
+from rackstream.features.clusters.handover import distribution_before_change
 from rackstream.features.loans.messages.calls import describe_call
+from rackstream.features.loans.plans.calls import VehicleCall
 from rackstream.features.offerings.contract import Office, Vehicle
 from rackstream.features.offerings.reader.outdated_requests import UNDOES_REPAIR
 from rackstream.features.offerings.tasks import for_each_offering
@@ -23,6 +26,9 @@ from rackstream.features.votes.plans import execution
 from rackstream.features.votes.reader import VoteReader
 from rackstream.kit.tasks import Task, TaskContext, TaskFinder
 from rackstream.types import ClusterId
+
+_DISTRIBUTION_SECONDS: Final = 3_600
+"""The longest time that a change of operator waits for the distribution before it."""
 
 
 class VoteTasks(TaskFinder):
@@ -77,5 +83,15 @@ class VoteTasks(TaskFinder):
             elif given and given.agreed and is_ready and is_ours:
                 text = f"Cluster {cluster_id}: {describe_call(call.data).title}."
                 step = vehicle.step("act", call.target, call.data, text=text)
-                tasks.append(Task(f"make-call/{call.id.hex()}/{given.given_at}", step))
+                first = await self._distribution_before(VehicleCall(call.target, call.data), block)
+                tasks += [task for task in first if task not in tasks]
+                delay = _DISTRIBUTION_SECONDS if first else 0
+                tasks.append(Task(f"make-call/{call.id.hex()}/{given.given_at}", step, delay))
         return tasks
+
+    async def _distribution_before(self, call: VehicleCall, block: Block) -> list[Task]:
+        cluster_id = call.changes_operator_of()
+        if cluster_id is None:
+            return []
+        step = await distribution_before_change(self.platform, cluster_id, self.context.min_usd6)
+        return [Task(f"pay-old-operator/{cluster_id}/{block.number}", step)] if step else []

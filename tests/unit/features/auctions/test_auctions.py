@@ -130,6 +130,40 @@ def test_close__without_a_keeper__takes_each_step_and_names_the_next(
     assert f"sold to {customer}" in terminal.ok("auction close 1")
 
 
+def test_offers__auction_opens_and_ends__lapse_each_time(
+    terminal, financed_cluster, recorded_scenario, relayer, holder, customer
+):
+    """`customer` offers to buy and to lend."""
+
+    def post_offers():
+        bid = terminal.json("trade buy 1 --shares 5 --price 90 --hours 720", customer)["offerId"]
+        terms = "--dollars 500 --limit 10 --rate-bps 0 --notice-days 7 --hours 720"
+        return bid, terminal.json(f"share-loan offer 1 {terms}", customer)["offerId"]
+
+    def portfolio():
+        offers = terminal.json(f"portfolio view {customer}")["openOffers"]
+        notices = terminal.json(f"portfolio notices {customer}")["notices"]
+        return len(offers), sum(notice["kind"] == "lapsed-offer" for notice in notices)
+
+    recorded_scenario.attest(customer)
+    recorded_scenario.give_usd(customer, 20_000 * USD)
+    days_later(70)
+    bid, loan = post_offers()
+    assert portfolio() == (2, 0)
+
+    terminal.ok("auction enforce 1 --amount 0", relayer)
+
+    assert portfolio() == (0, 2)
+    assert "has lapsed" in terminal.refused(f"trade take {bid}", holder)
+    assert "has lapsed" in terminal.refused(f"share-loan borrow {loan} --dollars 100", holder)
+
+    # The same offers can be posted again, and last until the auction ends.
+    post_offers()
+    assert portfolio() == (2, 2)
+    terminal.ok("auction cure 1 --pay-rest", customer)
+    assert portfolio() == (0, 4)
+
+
 def test_pages__a_stranger_leads_the_auction__list_the_bid_and_use_it_for_the_ltv(
     terminal, auctioned_cluster, recorded_scenario, get, customer
 ):

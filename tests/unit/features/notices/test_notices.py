@@ -211,19 +211,21 @@ def test_notices__wallet_is_added__tell_the_older_wallet_for_30_days(
     assert "added-wallet" not in notices(holder)
 
 
-def test_terms__order_waits_against_an_empty_wallet__warn_only_that_buyer(
-    terminal, recorded_scenario, customer, holder, transfer_agent
+def test_terms__wallet_holds_less_than_an_order_claims__warn_only_that_buyer(
+    terminal, recorded_scenario, financed_cluster, other_holder, holder, transfer_agent
 ):
-    recorded_scenario.attest(customer)
+    """Both have an order against them. Only `other_holder` has given its shares away since."""
     enforcement = recorded_scenario.system.enforcement
-    enforcement.proposeForcedTransfer(1, customer, holder, SHARE, DOCUMENT, sender=transfer_agent)
-    days_later(31)  # The order's delay of 30 days is over.
+    for owner, to in ((other_holder, holder), (holder, other_holder)):
+        enforcement.proposeForcedTransfer(1, owner, to, SHARE, DOCUMENT, sender=transfer_agent)
+    financed_cluster.raised.share.transfer(holder, 10 * SHARE, sender=other_holder)
+    days_later(31)  # The orders' delay of 30 days is over.
 
     def terms_for(buyer):
         recorded_scenario.give_usd(buyer, 100 * USD)
         return str(terminal.json("trade buy 1 --shares 1 --price 100 --dry-run", buyer)["terms"])
 
-    assert "is open against your wallet" in terms_for(customer)
+    assert "is open against your wallet" in terms_for(other_holder)
     assert "is open against your wallet" not in terms_for(holder)
 
 

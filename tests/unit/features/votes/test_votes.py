@@ -255,8 +255,8 @@ def test_list__higher_cost_and_sale__says_what_they_change_in_dollars(
     assert sold["title"].startswith("Object to this: Wind up")
     assert "first bid in a 30-day auction" in sold["effect"]
 
-    # Holders would get the price less the debt and a little interest.
-    assert "holders $149,999." in sold["effect"]
+    # Holders would get the price less the debt, and the running cost of about $5.
+    assert "holders $149,994." in sold["effect"]
     assert "$99.99 per share" in sold["effect"]
 
 

@@ -82,7 +82,7 @@ async def describe(platform: Platform, vehicle: Vehicle, call: VehicleCall) -> l
         if others := [member for member in await members_of(platform, role) if member != account]:
             details.append(f"In addition to: {', '.join(others)}")
     if cluster_id := call.changes_operator_of():
-        details += describe_operator_pay(cluster_id, await platform.waterfall.state(cluster_id))
+        details += await describe_operator_pay(platform, cluster_id)
     if call.arguments("Vehicle", "windUp") is not None and await governance_of(vehicle):
         details.append("The price is the first bid in a 30-day auction. The highest bid wins.")
     if (opening := call.arguments("Facility", "open")) and not await governance_of(vehicle):

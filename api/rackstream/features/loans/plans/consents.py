@@ -8,6 +8,7 @@ from rackstream.chain.platform import Platform
 from rackstream.domain.terms import Risk, grave_risk
 from rackstream.errors import Conflict
 from rackstream.features.clusters.governance import governance_of
+from rackstream.features.clusters.handover import distribution_before_change
 from rackstream.features.loans.messages.calls import describe_state, short_id
 from rackstream.features.loans.plans.calls import VehicleCall, describe, loan_blocks
 from rackstream.features.loans.plans.countries import country_exclusions
@@ -129,7 +130,10 @@ async def execute(platform: Platform, sender: Address, cluster_id: int, call_id:
         vehicle.step("act", each.target, each.data, text=f"Execute call {short_id(each.id)}.")
         for each in (*ready, call)
     )
-    return Plan.of(approval, *acts, terms=terms)
+    distribution = None
+    if call.changes_operator_of():
+        distribution = await distribution_before_change(platform, cluster_id)
+    return Plan.of(approval, distribution, *acts, terms=terms)
 
 
 async def _ready(

@@ -36,9 +36,15 @@ class PostedLoanOffer:
     terms: LoanOffer
     left_usd6: int
     is_cancelled: bool = False
+    is_lapsed: bool = False
+
+    @property
+    def is_withdrawn(self) -> bool:
+        """Whether its maker has cancelled the offer, or an auction has ended it."""
+        return self.is_cancelled or self.is_lapsed
 
     def is_open(self, now: int) -> bool:
-        return self.left_usd6 > 0 and not self.is_cancelled and now < self.terms.expires_at
+        return self.left_usd6 > 0 and not self.is_withdrawn and now < self.terms.expires_at
 
     @property
     def smallest_usd6(self) -> int:
@@ -150,6 +156,8 @@ class ShareLoanBook:
     makers: Groups[Address, ClusterId, None] = field(default_factory=Groups)
     """The clusters in which each account has offered a loan."""
     recoveries: Recoveries = field(default_factory=Recoveries)
+    lapsed: Sequence[PostedLoanOffer] = ()
+    """The standing offers that an auction has ended."""
 
     def open_offers(self, now: int, cluster_id: int | None = None) -> Iterator[PostedLoanOffer]:
         for cluster in self.standing.names() if cluster_id is None else [cluster_id]:
@@ -193,6 +201,17 @@ class ShareLoanBook:
                 if (loan := book.loans[loan_id]).lender == lost:
                     book.loans[loan_id] = replace(loan, lender=wallet)
                     book._group(book.loans[loan_id])
+        return book
+
+    def with_lapsed(self, offer_ids: Sequence[bytes]) -> ShareLoanBook:
+        if not offer_ids:
+            return self
+        lapsed = [replace(self.offers[key], is_lapsed=True) for key in offer_ids]
+        book = replace(
+            self, offers=dict(self.offers), standing=Groups(self.standing), lapsed=lapsed
+        )
+        for offer in lapsed:
+            book._put_offer(offer)
         return book
 
     def owner_of(self, loan: ShareLoanId) -> Address:

@@ -10,7 +10,11 @@ from typing import Any
 import click
 
 from rackstream.countries import country_warnings
-from rackstream.features.shares.commands.investors import attestation_options, given_investor_id
+from rackstream.features.shares.commands.investors import (
+    allow_contract_option,
+    attestation_options,
+    given_investor_id,
+)
 from rackstream.formatting import utc
 from rackstream.kit.cli.nouns import Noun
 from rackstream.kit.cli.options import json_option, option_group
@@ -60,6 +64,7 @@ def view(code: str, **options: Any) -> None:
 @attestation_options(required=True)
 @click.option("--add-wallet", is_flag=True, help="Admit another wallet for an existing investor.")
 @click.option("--reinstate", is_flag=True, help="Allow an investor or wallet that was revoked.")
+@allow_contract_option
 @_service_options
 def approve(
     code: str, investor_id: str | None, reference: str | None, salt: str | None, **options: Any
@@ -68,7 +73,7 @@ def approve(
     person = given_investor_id(investor_id, reference, salt)
     for warning in country_warnings([options["country"]]):
         click.echo(warning, err=True)
-    names = "country", "investor_class", "days", "add_wallet", "reinstate"
+    names = "country", "investor_class", "days", "add_wallet", "reinstate", "allow_contract"
     body = {name: options.pop(name) for name in names} | {
         "investor_id": person and f"0x{person.hex()}"
     }

@@ -17,6 +17,7 @@ from rackstream.chain.platform import Platform
 from rackstream.errors import Conflict, ContractReverted, UndecodableAnswer
 from rackstream.features.shares.reader import transfer_refusal
 from rackstream.features.trades import messages as words
+from rackstream.features.trades.lapsed_offers import LAPSED
 from rackstream.features.trades.messages import TradeRefused, share_count
 from rackstream.features.trades.reader import (
     ID_DIGITS,
@@ -75,6 +76,8 @@ class TradeCheck:
 
     async def _obstacle_to_all(self, now: int) -> str | None:
         terms = self._offer.terms
+        if self._offer.is_lapsed:
+            return LAPSED
         if not self._offer.is_open(now):
             return words.EXPIRED if now >= terms.expires_at else words.NOT_OPEN
         if self._taker == terms.maker:

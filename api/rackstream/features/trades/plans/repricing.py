@@ -11,6 +11,7 @@ from dataclasses import replace
 from rackstream.chain.plan import Plan
 from rackstream.domain.terms import Risk, grave_risk
 from rackstream.features.trades import messages as words
+from rackstream.features.trades.lapsed_offers import LAPSED
 from rackstream.features.trades.messages import TradeRefused
 from rackstream.features.trades.plans.checks import find_offer, require_ranges
 from rackstream.features.trades.plans.planner import TradePlanner
@@ -39,14 +40,14 @@ def _newest_version(book: TradeBook, offer: PostedShareOffer) -> PostedShareOffe
 def repriceable(
     book: TradeBook, offer_id: str, maker: Address | None, now: int
 ) -> PostedShareOffer | None:
-    """Find the newest version of the maker's offer, unless it was taken or has expired. If it is
-    cancelled, a change of price may have stopped halfway."""
+    """Find the newest version of the maker's offer, unless it was taken, has expired or has lapsed.
+    If it is cancelled, a change of price may have stopped halfway."""
     own = (offer for offer in book.offers.values() if offer.terms.maker == maker)
     named = next((offer for offer in own if offer.id.hex() == offer_id), None)
     if named is None:
         return None
     offer = _newest_version(book, named)
-    return offer if offer.left and now < offer.terms.expires_at else None
+    return offer if offer.left and not offer.is_lapsed and now < offer.terms.expires_at else None
 
 
 async def plan_new_price(
@@ -65,6 +66,8 @@ async def plan_new_price(
         raise TradeRefused(
             f"You have already changed the price to {price(newest.terms.price_usd6)}."
         )
+    if old.is_lapsed:
+        raise TradeRefused(f"{LAPSED} Post a new one.")
     if not old.left:
         raise TradeRefused("All of this offer has been taken.")
     if not old.is_cancelled and price_usd6 == old.terms.price_usd6:
