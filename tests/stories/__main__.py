@@ -21,7 +21,7 @@ import time
 import rackstream
 from tests.stories import acts
 from tests.stories.opening import open_clusters
-from tests.stories.rules.advice import check_advice
+from tests.stories.rules.advice import check_advice, check_offers
 from tests.stories.rules.money import check_money
 from tests.stories.rules.surfaces import check_surfaces
 from tests.stories.story import DIRECT, INVESTORS, OFFERED, RandomStory
@@ -52,9 +52,9 @@ def play(platform, seed, steps, steps_per_check):
 
             checks = []
             if number == len(steps) or number % (2 * steps_per_check) == 0:
-                checks = [check_money, check_advice, check_surfaces]
+                checks = [check_money, check_advice, check_offers, check_surfaces]
             elif number % steps_per_check == 0:
-                checks = [check_money, check_advice]
+                checks = [check_money, check_advice, check_offers]
             for check in checks:
                 story.findings.attempt(check.__name__, check, story, may_refuse=False)
     return story.findings

@@ -3,10 +3,13 @@ what the readers show. To add one, write a function and give it a weight."""
 
 import random
 import re
+from decimal import Decimal
 from typing import NamedTuple
 
+from rackstream.chain import roles
 from tests.stories.cash import portfolio_cash, transfers
 from tests.stories.findings import DUST, USD
+from tests.stories.rules.advice import check_advice, check_offers
 from tests.stories.story import DIRECT, INVESTORS, OFFERED, PLANNED
 
 PLEDGE_TAKER = "TEST::14"
@@ -206,6 +209,54 @@ def change_cluster_loan(story, turn):
         _refinance(story, actor)
 
 
+def force_sale(story, turn):
+    """Lenders enforce while offers are open, and somebody bids. Then the parties follow their
+    notices, at times too late: the last call, the closing, or the end without a sale."""
+    dice, _, actor = turn
+    if not story.platform.loans(OFFERED) or OFFERED not in story.running_clusters():
+        return
+    story.shortcut("advance", days=62)
+    story.order(actor, "buy", OFFERED, 5, price=20, hours=720, again=True)
+    terms = "--dollars 500 --limit 10 --rate-bps 0 --notice-days 7 --hours 720"
+    story.command(actor, f"share-loan offer {OFFERED} {terms} --again")
+    for name in INVESTORS:
+        _follow_notices(story, name, about="enforce")
+    check_offers(story)
+    for days in (29, *dice.choices([1, 1, 1, 2, 5], k=3)):
+        running = story.platform.auction(OFFERED).running
+        if running is None:
+            return
+        if days == 29 or dice.random() < 0.2:
+            story.order(actor, "bid", OFFERED, running.min_bid_usd6 // USD + 1, again=True)
+        story.shortcut("advance", days=days)
+        check_advice(story)
+        _follow_notices(story, actor, about="auction close")
+
+
+def change_operator(story, turn):
+    """The direct cluster passes between issuer and deputy. The old one keeps what it had earned."""
+    role = roles.over(roles.OPERATOR, DIRECT)
+    is_in_office = story.contract("Authority").functions.hasRole
+    old, new = sorted(
+        ["issuer", "deputy"], key=lambda name: not is_in_office(role, story.address(name)).call()[0]
+    )
+    if DIRECT not in story.running_clusters():
+        return
+    story.order("issuer", "pay", DIRECT, turn.dice.choice([50, 2_000]))
+    *_, account = story.contract("Waterfall").functions.operatorAccounts(DIRECT).call()
+    _, cost, _, assigned, paid, _ = account
+    who = story.accounts
+    story.command("issuer", f"cluster appoint {DIRECT} --power operator --who {who[new]}")
+    story.command("issuer", f"cluster dismiss-operator {DIRECT} --who {who[old]}")
+    if turn.dice.random() < 0.6:
+        balance_of = story.contract("Stablecoin").functions.balanceOf(story.address(old))
+        before = balance_of.call()
+        story.command(new, f"income withdraw-costs {DIRECT}")
+        _follow_notices(story, old, about="withdraw-costs")
+        is_paid = balance_of.call() - before >= min(cost, assigned) - paid - DUST
+        story.findings.check(is_paid, "a former operator keeps its pay", old)
+
+
 def _refinance(story, lender):
     terms = "--rate-bps 800 --periods 36 --lend-until DATE --beyond-income"
     if not story.command("issuer", f"loan refinance {OFFERED} {terms}"):
@@ -297,9 +348,34 @@ def restrict_shares(story, turn):
         story.command(actor, f"legal-order execute {order}")
 
 
-def _make_legal_order(story, line):
+def outlast_officer(story, turn):
+    """A transfer agent resigns while its order is open. The other one may adopt the order."""
+    dice, _, actor = turn
+    owner, shares = _draw_holder(story, dice, DIRECT, besides=actor)
+    deputy = story.address("deputy")
+    wallet = story.accounts[owner]
+    quantity = f"--shares {shares:f}"
+    story.command("issuer", f"cluster appoint {DIRECT} --power transfer-agent --who {deputy}")
+    story.command(
+        "deputy", f"share freeze create {DIRECT} --wallet {wallet} {quantity} --reference case"
+    )
+    seizure = f"transfer {DIRECT} --owner {wallet} --to {story.accounts[actor]} {quantity}"
+    order = _make_legal_order(story, seizure, agent="deputy")
+    role = roles.over(roles.TRANSFER_AGENT, DIRECT)
+    story.contract("Authority").functions.renounceRole(role, deputy).transact({"from": deputy})
+    if order is None:
+        return
+    story.shortcut("advance", days=31)
+    execution = f"legal-order execute {order}"
+    story.findings.check(story.refusal(actor, execution), "an order waits for an agent", execution)
+    if dice.random() < 0.7:
+        _follow_notices(story, "agent", about="legal-order adopt")
+        story.command(actor, execution)
+
+
+def _make_legal_order(story, line, agent="agent"):
     """Return the number of the confirmed order, or None if it is refused."""
-    if not story.command("agent", f"legal-order {line} --reference case"):
+    if not story.command(agent, f"legal-order {line} --reference case"):
         return None
     done = story.findings.done
     number = done["legal-order recover"] + done["legal-order transfer"]
@@ -318,6 +394,9 @@ def sell_cluster(story, turn):
 
 def wind_up(story, turn):
     """Sell everything, and pay everybody. Then nothing has a value, and each gain is cash."""
+    if (auction := story.platform.auction(OFFERED)).stage == "sold":
+        # For a sold cluster, this only reports the last hour and pays out what is left.
+        story.shortcut("sell_cluster", OFFERED, Decimal(auction.bids[0].amount_usd6) / USD)
     for cluster in (OFFERED, DIRECT):
         sell_cluster(story, turn._replace(cluster=cluster))
         # There is no keeper, and revenue can arrive after the sale.
@@ -362,9 +441,12 @@ WEIGHTS = {
     pay_revenue: 2,
     do_chores: 2,
     change_cluster_loan: 3,
+    force_sale: 1,
+    change_operator: 1,
     propose: 1,
     follow_advice: 3,
     lose_key: 1,
     restrict_shares: 2,
+    outlast_officer: 1,
     sell_cluster: 0.5,
 }

@@ -15,7 +15,8 @@ from tests.stories.findings import Findings
 
 OFFERED, DIRECT, PLANNED = 1, 2, 3
 INVESTORS = {name: f"TEST::{n}" for n, name in enumerate(["ann", "bob", "cy", "dan", "eve"], 1)}
-OFFICERS = {"issuer": "TEST::0", "trustee": "TEST::61", "agent": "TEST::62"}
+OFFICERS = {"issuer": "TEST::0", "trustee": "TEST::61", "agent": "TEST::62", "deputy": "TEST::15"}
+"""The deputy is at times the direct cluster's operator, or its second transfer agent."""
 
 _MARKUP = re.compile(r"(?s)<(script|svg).*?</\1>|<[^>]+>")
 

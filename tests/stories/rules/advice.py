@@ -1,9 +1,18 @@
 """Each notice leads to a page, has a deadline that is still ahead, and advises a command that
-works for its reader."""
+works for its reader. No offer is shown that the contracts would refuse as lapsed."""
 
 from tests.e2e.advice.story import is_order
+from tests.stories.story import INVESTORS
 
 _NEEDS_A_FILE = ("assignment-due", "gpus-due")
+
+
+def check_offers(story):
+    markets = [story.contract(name).functions for name in ("ShareMarket", "ShareLoans")]
+    for name in INVESTORS:
+        for offer in story.platform.portfolio(story.address(name)).open_offers:
+            is_lapsed = any(market.isLapsed(offer.offer_id).call() for market in markets)
+            story.findings.check(not is_lapsed, "a listed offer has not lapsed", offer.offer_id)
 
 
 def check_advice(story):
