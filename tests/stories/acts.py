@@ -349,7 +349,7 @@ def restrict_shares(story, turn):
 
 
 def outlast_officer(story, turn):
-    """A transfer agent resigns while its order is open. The other one may adopt the order."""
+    """A transfer agent resigns while its order is open. The other one adopts or cancels it."""
     dice, _, actor = turn
     owner, shares = _draw_holder(story, dice, DIRECT, besides=actor)
     deputy = story.address("deputy")
@@ -368,9 +368,13 @@ def outlast_officer(story, turn):
     story.shortcut("advance", days=31)
     execution = f"legal-order execute {order}"
     story.findings.check(story.refusal(actor, execution), "an order waits for an agent", execution)
+    check_advice(story)
     if dice.random() < 0.7:
         _follow_notices(story, "agent", about="legal-order adopt")
         story.command(actor, execution)
+    else:
+        story.command("agent", f"legal-order cancel {order}")
+        story.command("trustee", f"share freeze lift {DIRECT} --wallet {wallet}")
 
 
 def _make_legal_order(story, line, agent="agent"):

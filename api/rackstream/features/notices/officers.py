@@ -50,7 +50,8 @@ class OfficerReader:
         if has_vote and not agents:
             notices.append(_warn_no_agent(cluster_id))
         if has_vote and self._has_safeguards:
-            notices += _warn_transfers(cluster_id, await self._orders.transfers(block, cluster_id))
+            transfers = await self._orders.transfers(block, cluster_id)
+            notices += _warn_transfers(cluster_id, transfers, block.time)
         return notices
 
     async def against_buyer(self, block: Block, cluster_id: int, buyer: Address) -> list[Notice]:
@@ -91,7 +92,7 @@ def _warn_no_agent(cluster_id: ClusterId) -> Notice:
     return Notice(Kind.NO_TRANSFER_AGENT, WARNING, cluster_id, text, action)
 
 
-def _warn_transfers(cluster_id: ClusterId, orders: Sequence[Order]) -> Iterator[Notice]:
+def _warn_transfers(cluster_id: ClusterId, orders: Sequence[Order], now: int) -> Iterator[Notice]:
     """Yield a single notice for all open forced transfers, since one vote cancels them all."""
     if not orders:
         return
@@ -105,7 +106,13 @@ def _warn_transfers(cluster_id: ClusterId, orders: Sequence[Order]) -> Iterator[
     path = f"/cluster/{cluster_id}/votes"
     action = Action("Propose to cancel them", path, command, is_proposal=True)
     yield Notice(
-        Kind.FORCED_TRANSFER, WARNING, cluster_id, text, action, deadline=at, key=f"all-{last}"
+        Kind.FORCED_TRANSFER,
+        WARNING,
+        cluster_id,
+        text,
+        action,
+        deadline=at if now < at else None,
+        key=f"all-{last}",
     )
 
 
