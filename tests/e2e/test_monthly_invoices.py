@@ -40,7 +40,8 @@ def trade_at_value(platform, seller, buyer, shares):
 
 @pytest.fixture(scope="module")
 def months(platform):
-    """The holders' income on each day, and a trader's result from the 15th of March to April's."""
+    """The holders' income on each day, a trader's prices on the 15th of March and of April, and
+    the change of all shares' value on each payday."""
     owner, trader = platform.accounts[:2]
     year = platform.advance(seconds=1).year + 1
     new_year = datetime(year, 1, 1, tzinfo=UTC)
@@ -53,13 +54,16 @@ def months(platform):
 
     incomes = {}
     prices = []
+    jumps = []
     streamed_usd6 = 0
     for number in range((date(year, 5, 10) - new_year.date()).days):
         today = new_year.date() + timedelta(number)
         if today.day == 3 and today.month > 1:
             last = today - timedelta(3)
             rent = DAILY_RENT * last.day
+            before = value_per_share(platform, owner)
             platform.pay("MINE", rent, first_day=last.replace(day=1), last_day=last).send()
+            jumps.append((value_per_share(platform, owner) - before) * SHARES)
         if today == date(year, 3, 15):
             prices.append(trade_at_value(platform, owner, trader, 100))
         if today == date(year, 4, 15):
@@ -68,11 +72,11 @@ def months(platform):
         before_usd6 = streamed_usd6
         streamed_usd6 = platform.cluster("MINE").streamed_usd6
         incomes[today] = (streamed_usd6 - before_usd6) / USD
-    return incomes, prices
+    return incomes, prices, jumps
 
 
 def test_income__after_the_first_months_invoice__streams_on_every_day(months):
-    incomes, _ = months
+    incomes, *_ = months
     later = [income for day, income in incomes.items() if (day.month, day.day) >= (2, 3)]
 
     assert min(later) > 0.7 * DAILY_INCOME
@@ -84,8 +88,15 @@ def test_income__any_two_days__is_at_most_four_days_income(months):
     assert max(map(sum, pairwise(incomes))) <= 4 * DAILY_INCOME
 
 
+def test_value__each_payday_after_the_first__moves_by_less_than_a_days_income(months):
+    _, *jumps = months[2]
+
+    assert len(jumps) == 3
+    assert max(map(abs, jumps)) < DAILY_INCOME
+
+
 def test_trader__buys_and_sells_at_the_shown_value__gets_the_income_of_her_days(platform, months):
-    _, (bought, sold) = months
+    _, (bought, sold), _ = months
     spec = platform.cluster("MINE").specification
     depreciation = 31 * DAY * spec.price_paid_usd6 / spec.depreciation_life_seconds / USD
 

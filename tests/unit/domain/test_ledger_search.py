@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from rackstream.domain.revenue.accrued_income import Deductions, accrued_income
+from rackstream.domain.revenue.ledger.accruals import Accruals
 from rackstream.domain.revenue.revenue_audit import Payment, Source
 from rackstream.features.income.status import describe_status
 from tests.support.features.businesses import (
@@ -87,19 +87,16 @@ def draw_payment(draw, day):
 def test_ledger__any_payments__keeps_all_but_dust_and_has_a_status(seed):
     draw = random.Random(seed)
     business = Business([Customer("daily")], outage=range(20, 50))
-    nothing = Deductions(owed_usd6=0, reserve_bps=0, reserve_room_usd6=0)
     for _ in range(200):
         day = draw.choice([0, 1, 10, 45, 130])
         payments = [draw_payment(draw, day) for _ in range(draw.choice([1, 2, 5, 30]))]
         ledger = business.ledger(day, payments)
-        accrued = accrued_income(
-            ledger, supply=1, streaming_usd6=0, waiting_usd6=0, deductions=nothing
-        )
 
         rent_usd6 = sum(paid.net_usd6 for paid in payments if paid not in ledger.one_offs)
         dust_usd6 = rent_usd6 - ledger.earnings.usd6(range(10**7))
         assert 0 <= dust_usd6 < ledger.usual_usd6 * len(payments)
-        assert accrued.total_usd6 >= 0
+        assert Accruals(ledger).owed_usd6(ledger.life.stop) >= 0
+        assert 0 <= Accruals(ledger).unearned_usd6(ledger.life.stop) <= rent_usd6
         assert describe_status(status_on(business, day, payments)).endswith(".")
         if estimate := ledger.estimate:
             assert 0 <= estimate.outside_rate <= estimate.direct_rate <= estimate.rate

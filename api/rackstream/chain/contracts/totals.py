@@ -198,6 +198,18 @@ def after_costs_usd6(distribution: DecodedEvent) -> int:
     return int(fields["tranchesUsd6"] + fields["reserveUsd6"] + fields["holdersUsd6"])
 
 
+def fundings(platform: Platform, cluster_id: int) -> Total:
+    contract = platform.waterfall
+    return _dollars(
+        what="income passed to the holders",
+        contract=contract,
+        name="HoldersStreamed",
+        start=platform.block_of("Waterfall"),
+        state=_state(contract, "state", cluster_id, member="holdersStreamed"),
+        cluster_id=cluster_id,
+    )
+
+
 def reserve_draws(platform: Platform, cluster_id: int) -> Total:
     contract = platform.waterfall
     return _dollars(

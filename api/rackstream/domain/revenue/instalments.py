@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection
 from dataclasses import dataclass, field
-from datetime import date, timedelta
 from typing import Final
 
+from rackstream.formatting import month_starts
 from rackstream.types import DAY_SECONDS, EPOCH_SECONDS
 
 MONTH_DAYS: Final = 31
@@ -20,7 +20,6 @@ MAX_STREAM_DAYS: Final = 92
 
 _CATCH_UP_COUNT: Final = 2
 _MAX_LATE_SECONDS: Final = 31 * DAY_SECONDS
-_DAY_ZERO: Final = date(1970, 1, 1)
 
 
 def stream_days(days: range | None, *, age_days: int, span: range | None = None) -> int:
@@ -44,11 +43,11 @@ def span_of(periods: Collection[range]) -> range | None:
 
 
 def _length(days: range) -> int:
-    first = _DAY_ZERO + timedelta(days.start)
-    following = _DAY_ZERO + timedelta(days.stop)
-    months = 12 * (following.year - first.year) + following.month - first.month
-    count = months * MONTH_DAYS if following.day == first.day else len(days)
-    return min(count, MAX_STREAM_DAYS)
+    start = days.start * DAY_SECONDS
+    stop = days.stop * DAY_SECONDS
+    *months, _ = month_starts(start, stop)
+    is_whole = start - months[0] == stop - months[-1]
+    return min((len(months) - 1) * MONTH_DAYS if is_whole else len(days), MAX_STREAM_DAYS)
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,7 +10,8 @@ from typing import Final
 from rackstream.chain.views import ClusterSpec
 from rackstream.domain.revenue.outlook.accounts import MonthAccounts
 from rackstream.domain.telemetry.epochs import epoch_at
-from rackstream.features.history.books import Books, Sale, in_periods, sum_of
+from rackstream.features.history.books import Books, Sale
+from rackstream.features.history.dated import in_periods, sum_of
 from rackstream.features.loans.reader.loans import depreciated_down
 
 _AMOUNT: Final = "amountUsd6"

@@ -6,13 +6,11 @@ Times are Unix seconds. A figure at a time includes the events of that second.
 from __future__ import annotations
 
 import asyncio
-from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property, partial
 from itertools import accumulate, groupby
-from operator import attrgetter
 from typing import Final, NamedTuple
 
 from rackstream.chain.contracts import ZERO_ADDRESS, DecodedEvent, totals
@@ -20,39 +18,25 @@ from rackstream.chain.followed_events import FollowedEvents
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block, ClusterSpec
 from rackstream.concurrency import map_concurrently
-from rackstream.domain.revenue.balance_sheet import BalanceSheet
+from rackstream.domain.revenue.balance_sheet import AccruedIncome, BalanceSheet
 from rackstream.domain.revenue.debt_replay import DebtReplay
 from rackstream.domain.revenue.debt_service import first_floor_up
+from rackstream.domain.revenue.ledger.accruals import Accruals
+from rackstream.domain.revenue.ledger.thresholds import CYCLE_HOURS, MEMORY_DAYS
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
 from rackstream.features.clusters.governance import governance_of
 from rackstream.features.clusters.reader.blocks import BlockReader, ClusterReading
 from rackstream.features.clusters.reader.registry import find_vehicle
+from rackstream.features.history.dated import Dated, count_until, in_periods, sum_of
+from rackstream.features.history.past_income import PastIncome
 from rackstream.features.loans.contract import Facility
-from rackstream.features.loans.reader.cache import LoanCache
 from rackstream.features.loans.reader.loans import LoanReading, LoansReading, depreciated_down
+from rackstream.features.notices.accrued import deductions_of
+from rackstream.features.notices.reader import NoticeReader
 from rackstream.kit.caches import BLOCKS_KEPT, cached
-from rackstream.types import DAY_SECONDS, Address, ClusterId, Epoch
+from rackstream.types import DAY_HOURS, DAY_SECONDS, Address, ClusterId, Epoch
 
 _PARALLEL: Final = 8
-_TIME: Final = attrgetter("time")
-
-
-class Dated(NamedTuple):
-    time: int
-    event: DecodedEvent
-
-
-def in_periods(events: Sequence[Dated], ends: Sequence[int]) -> Iterator[Sequence[Dated]]:
-    """Yield, for each of the ascending times, the events up to it that were not yielded before."""
-    start = 0
-    for end in ends:
-        stop = bisect_right(events, end, key=_TIME)
-        yield events[start:stop]
-        start = stop
-
-
-def sum_of(events: Sequence[Dated], field: str) -> int:
-    return sum(event.fields[field] for _, event in events)
 
 
 class Sale(NamedTuple):
@@ -82,7 +66,7 @@ class Books:
     debts: Sequence[tuple[LoanReading, Sequence[Dated]]]
 
     def supply_at(self, time: int) -> int:
-        return self._supplies[bisect_right(self.transfers, time, key=_TIME)]
+        return self._supplies[count_until(self.transfers, time)]
 
     @cached_property
     def _supplies(self) -> list[int]:
@@ -109,7 +93,7 @@ class Books:
             yield debts
 
     def balance_sheets(
-        self, times: Sequence[int], specs: Sequence[ClusterSpec]
+        self, times: Sequence[int], specs: Sequence[ClusterSpec], income: PastIncome | None = None
     ) -> Iterator[BalanceSheet]:
         """Yield the balance sheet at each of the ascending times, given the specification then.
 
@@ -136,13 +120,23 @@ class Books:
                 loan.service.late_seconds(debt_usd6, time) > loan.state.terms.grace_seconds
                 for (loan, _), debt_usd6 in zip(self.debts, debts_usd6, strict=True)
             )
+            costs_usd6 = self._unpaid_costs_usd6(time)
+            deductions = deductions_of(
+                spec,
+                costs_usd6=costs_usd6,
+                lenders_usd6=self._arrears_usd6(debts_usd6, time),
+                reserve_usd6=reserve_usd6,
+            )
             yield BalanceSheet(
                 hardware_usd6=hardware_usd6,
                 reserve_usd6=reserve_usd6,
                 debts_usd6=debts_usd6,
                 undrawn_usd6=self._undrawn_usd6(time),
-                unpaid_costs_usd6=self._unpaid_costs_usd6(time),
+                unpaid_costs_usd6=costs_usd6,
+                accrued=income.at(time, deductions) if income else AccruedIncome(),
                 supply=self.supply_at(time),
+                time=time,
+                live_since=epoch_start(Epoch(cluster.first_epoch)),
                 forced_sale_usd6=floor_usd6 if is_in_default else None,
             )
 
@@ -160,9 +154,16 @@ class Books:
                 seen = [time for time, _ in run]
                 yield range(seen[0], seen[-1] + 1)
 
+    def _arrears_usd6(self, debts_usd6: Sequence[int], time: int) -> int:
+        """Add up the debt above what each loan's schedule allowed."""
+        return sum(
+            max(debt_usd6 - loan.service.scheduled_down(time), 0)
+            for (loan, _), debt_usd6 in zip(self.debts, debts_usd6, strict=True)
+        )
+
     def _unpaid_costs_usd6(self, time: int) -> int:
         """Only distributions record the unpaid running costs, so interpolate between them."""
-        index = bisect_right(self.distributions, time, key=_TIME)
+        index = count_until(self.distributions, time)
         start: int = epoch_start(Epoch(self.cluster.registered.first_epoch))
         start_usd6 = 0
         if index:
@@ -218,9 +219,10 @@ def _owed_and_booked(
 class BooksReader:
     """Follows clusters' money events, and checks them against the contracts' totals."""
 
-    def __init__(self, platform: Platform, loans: LoanCache) -> None:
+    def __init__(self, platform: Platform, notices: NoticeReader) -> None:
         self._platform = platform
-        self._loans = loans
+        self._loans = notices.loans
+        self._payers = notices.payers
         self._start = platform.block_of("ClusterRegistry")
         self._followed: dict[tuple[Address, int | None, str], FollowedEvents] = {}
 
@@ -262,7 +264,26 @@ class BooksReader:
             return {}
         specs = await self.specs_at(reading, cluster_id, ascending)
         books = await self.read(reading, cluster_id)
-        return dict(zip(ascending, books.balance_sheets(ascending, specs), strict=True))
+        income = await self._past_income(reading, books, ascending)
+        return dict(zip(ascending, books.balance_sheets(ascending, specs, income), strict=True))
+
+    async def _past_income(
+        self, reading: BlockReader, books: Books, ascending: Sequence[int]
+    ) -> PastIncome | None:
+        """Return None if the cluster earned nothing at any of these times."""
+        cluster_id = books.cluster.id
+        first = books.cluster.registered.first_epoch
+        epochs = [epoch for epoch in map(epoch_at, ascending) if 0 < first <= epoch]
+        if not epochs:
+            return None
+        if epoch_at(books.now) - epochs[0] < MEMORY_DAYS * DAY_HOURS - CYCLE_HOURS:
+            accruals = (await self._payers.read(reading, cluster_id)).accruals
+        else:
+            accruals = Accruals(await self._payers.lifetime_ledger(reading, cluster_id))
+        fundings = totals.fundings(self._platform, cluster_id)
+        return PastIncome(
+            accruals, books.distributions, await self._events(fundings, reading.block.number)
+        )
 
     async def specs_at(
         self, reading: BlockReader, cluster_id: ClusterId, ascending: Sequence[int]

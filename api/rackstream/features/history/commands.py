@@ -29,7 +29,7 @@ async def show_history(run: Run, cluster_id: int, path: Path | None = None) -> N
     from rackstream.features.outlooks.reader import OutlookReader
 
     outlooks = OutlookReader.of(run.platform, PayerReader(run.platform))
-    reader = HistoryReader(outlooks, BooksReader(run.platform, outlooks.notices.loans))
+    reader = HistoryReader(outlooks, BooksReader(run.platform, outlooks.notices))
     history = await reader.read(await newest_block(run.platform), cluster_id)
     parts = history_parts(history)
     if path is not None:

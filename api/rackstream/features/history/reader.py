@@ -23,7 +23,8 @@ from rackstream.domain.revenue.track_record import (
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.features.clusters.reader.blocks import BlockReader
 from rackstream.features.history.accounts import month_ends, monthly_accounts
-from rackstream.features.history.books import Books, BooksReader, Dated, Sale, in_periods, sum_of
+from rackstream.features.history.books import Books, BooksReader, Sale
+from rackstream.features.history.dated import Dated, in_periods, sum_of
 from rackstream.features.history.origins import Origin, income_by_origin, lasting_per_share_down
 from rackstream.features.income.sources import READINGS_KEPT, Lifetime, Payers
 from rackstream.features.leases.reader.curtailments import Curtailment

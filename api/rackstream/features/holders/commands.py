@@ -1,4 +1,4 @@
-"""Defines `rackstream share holders` and `rackstream income pay-holders`."""
+"""Defines `rackstream share transfer`, `share holders` and `income pay-holders`."""
 
 from __future__ import annotations
 
@@ -11,15 +11,24 @@ import click
 
 from rackstream.features.portfolios.claim_command import income
 from rackstream.features.shares.commands import share
-from rackstream.formatting import cents, counted, price
-from rackstream.kit.cli.options import InputFile, SixDecimals, UtcTime, cluster_argument
+from rackstream.formatting import cents, counted, price, share_count
+from rackstream.kit.cli.options import (
+    SHARES,
+    InputFile,
+    SixDecimals,
+    UtcTime,
+    Wallet,
+    again_option,
+    cluster_argument,
+)
 from rackstream.types import DAY_SECONDS
 
 if TYPE_CHECKING:
     from rackstream.features.holders.reader import Due, RegisterReader
     from rackstream.kit.cli.run import Run
+    from rackstream.types import Address
 
-__all__ = ["income", "list_holders", "pay_holders", "record_time", "share"]
+__all__ = ["income", "list_holders", "pay_holders", "record_time", "share", "transfer"]
 
 
 def record_time(typed: object, second: int) -> int:
@@ -34,6 +43,27 @@ class _RecordDate(UtcTime):
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> int:
         second = super().convert(value, param, ctx)
         return record_time(value, second) if isinstance(value, str) else second
+
+
+@share.sends("transfer", signer="the holder")
+@cluster_argument
+@click.option("--to", type=Wallet(), required=True, help="The receiving wallet.")
+@click.option("--shares", "amount", type=SHARES, required=True, help="Number of shares.")
+@again_option
+async def transfer(run: Run, cluster_id: int, to: Address, amount: int, again: bool) -> None:
+    """Give shares to an admitted wallet. Income that has not streamed yet goes with them."""
+    from rackstream.features.holders.transfers import plan_transfer
+
+    plan = await plan_transfer(
+        run.platform, run.address, cluster_id=cluster_id, to=to, units=amount
+    )
+    await run.send(plan, again=again)
+    run.say(
+        f"{share_count(amount)} of cluster {cluster_id} went to {to}. You keep the income that"
+        " has streamed until now.",
+        units=str(amount),
+        to=to,
+    )
 
 
 @share.reads("holders")

@@ -6,6 +6,7 @@ import asyncio
 import time
 from collections.abc import Awaitable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import cached_property
 from typing import Final, TypeVar
 
 from rackstream.audit.cross_checks import CrossChecks
@@ -23,6 +24,7 @@ from rackstream.chain.leases.book import LeaseReader
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
 from rackstream.domain.revenue.income_check import HISTORY_DAYS, Day, checked_days, income_days
+from rackstream.domain.revenue.ledger.accruals import Accruals
 from rackstream.domain.revenue.ledger.income_sources import (
     IncomeSources,
     income_sources,
@@ -79,6 +81,10 @@ class Payers:
     @property
     def measured(self) -> Mapping[Epoch, ClusterFigures]:
         return self.ledger.measured
+
+    @cached_property
+    def accruals(self) -> Accruals:
+        return Accruals(self.ledger)
 
 
 @dataclass(frozen=True)

@@ -158,9 +158,9 @@ def _plan(
     facts = []
     warnings = []
     for cluster, own in takes.items():
-        book = BookValue(cluster.book_usd6)
+        book = BookValue(cluster.sheet)
         average_usd6 = average_of(units_of(own), cost_of(own))
-        lot = f"{share_count(units_of(own))} at {price(average_usd6)}, book value {book.text}"
+        lot = f"{share_count(units_of(own))} at {price(average_usd6)}, book value {book.amount}"
         facts.append((f"Cluster {cluster.id}", lot))
         warnings += book.warnings(cluster.id, average_usd6, cost_of(own))
     return Plan(

@@ -5,6 +5,7 @@ from collections import Counter
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from rackstream.domain.revenue.balance_sheet import BalanceSheet
 from rackstream.features.portfolios.allocation import ClusterSupply, Seller, allocate, cost_of
 from rackstream.features.portfolios.reader import ClusterProfile
 from rackstream.features.trades.contract import ShareOffer
@@ -25,7 +26,8 @@ def _supply(draw, cluster_id):
         maker, left = draw(st.sampled_from("xy")), amount(1, 300)
         terms = ShareOffer(maker, "", cluster_id, True, left, amount(0, 40), amount(1, 50), 0, 0)
         offers.append(CoveredOffer(bytes([number]), terms, left, left))
-    cluster = ClusterProfile(cluster_id, operators, "eu", "H100", UNIT)
+    sheet = BalanceSheet(hardware_usd6=UNIT, supply=UNIT)
+    cluster = ClusterProfile(cluster_id, operators, "eu", "H100", sheet)
     return ClusterSupply(cluster, offers, sellers, amount(0, 60), amount(0, 60), amount(60, 400))
 
 

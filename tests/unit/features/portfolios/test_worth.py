@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from rackstream.domain.revenue.balance_sheet import BalanceSheet
+from rackstream.domain.revenue.balance_sheet import AccruedIncome, BalanceSheet
 from rackstream.features.portfolios.holdings.worth import Basis, Holding, Lot
 from rackstream.features.portfolios.positions import Position, total_of
 
@@ -122,14 +122,14 @@ def test_transfer__all_have_returned_and_are_sold__gain_is_the_net_cash(first, a
         sign = 1 if action in ("buy", "return") else -1
         units = sign * min(units, limits[action])
         if action in ("buy", "sell"):
-            holding.trade(units, -units * price)
+            holding.trade(0, units, -units * price)
             cash_usd6 -= units * price
         else:
             holding.transfer(time=0, units=units, sheet=sheet)
             away -= units
     holding.transfer(time=0, units=away, sheet=last_sheet)
     cash_usd6 += 70 * holding.units
-    holding.trade(-holding.units, 70 * holding.units)
+    holding.trade(0, -holding.units, 70 * holding.units)
 
     assert gain_usd6(holding, cash_usd6, last_sheet) == cash_usd6
     assert sum(transfer.book_usd6 for transfer in holding.transfers) == 0
@@ -150,6 +150,17 @@ def test_transfer__received_shares_leave_again__the_purchases_keep_their_cost():
 
     holding.transfer(time=0, units=100 * SHARE, sheet=sheet_of(book=100))
     holding.transfer(time=1, units=-100 * SHARE, sheet=sheet_of(book=100))
-    holding.trade(-100 * SHARE, 7_000 * USD)
+    holding.trade(0, -100 * SHARE, 7_000 * USD)
 
     assert gain_usd6(holding, (7_000 - 6_000) * USD, sheet_of(book=100)) == 1_000 * USD
+
+
+@pytest.mark.parametrize(("held_days", "dollars"), [(0, 60), (10, 61), (31, 63.1), (90, 63.1)])
+def test_worth__bought_below_book_value__adds_only_the_income_earned_since(held_days, dollars):
+    """A share has $65 of hardware, and $3.10 of accrued income: ten cents for each of 31 days."""
+    day = 86_400
+    accrued = AccruedIncome(unstreamed_usd6=3_100_000)
+    sheet = BalanceSheet(hardware_usd6=65 * USD, accrued=accrued, supply=SHARE, time=100 * day)
+    holding = Holding([Lot(SHARE, 60 * USD, since=(100 - held_days) * day)])
+
+    assert holding.worth_down(sheet) == (round(dollars * USD), Basis.COST)

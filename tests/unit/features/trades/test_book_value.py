@@ -4,6 +4,7 @@ import re
 
 import pytest
 
+from rackstream.domain.revenue.balance_sheet import AccruedIncome, BalanceSheet
 from rackstream.features.trades.book_value import BookValue
 from tests.support.contracts.scenario import SHARE, USD
 from tests.support.features.owners import days_later, deployment, financed_cluster, get  # noqa: F401
@@ -14,7 +15,7 @@ from tests.support.website.pages import dollars_after
 
 @pytest.mark.parametrize(("price_usd6", "warning_count"), [(150 * USD, 0), (150 * USD + 1, 1)])
 def test_warnings__price_above_book_value__warns_only_beyond_50_percent(price_usd6, warning_count):
-    book_value = BookValue(usd6=100 * USD)
+    book_value = BookValue(BalanceSheet(hardware_usd6=100 * USD, supply=SHARE))
 
     warnings = book_value.warnings(cluster_id=1, price_usd6=price_usd6, cost_usd6=1_000 * USD)
 
@@ -23,11 +24,30 @@ def test_warnings__price_above_book_value__warns_only_beyond_50_percent(price_us
 
 @pytest.mark.parametrize(("price_usd6", "warning_count"), [(100 * USD, 0), (100 * USD - 1, 1)])
 def test_warnings__sale_below_book_value__mirrors_the_purchase(price_usd6, warning_count):
-    book_value = BookValue(usd6=150 * USD)
+    book_value = BookValue(BalanceSheet(hardware_usd6=150 * USD, supply=SHARE))
 
     warnings = book_value.warnings(1, price_usd6, 1_000 * USD, buys=False)
 
     assert len(warnings) == warning_count
+
+
+@pytest.mark.parametrize(
+    ("accrued", "forecast_usd6", "text"),
+    [
+        (AccruedIncome(), 0, "$98.40"),
+        (AccruedIncome(unstreamed_usd6=1_604_000), 0, "$100.01 ($98.41 hardware + $1.60 income)"),
+        (AccruedIncome(is_known=False), 0, "$98.40 (income not known yet)"),
+        (
+            AccruedIncome(is_known=False),
+            2 * USD,
+            "$98.40 (income not known yet; the issuer’s forecast would add $2.00)",
+        ),
+    ],
+)
+def test_text__any_income__shows_parts_that_add_up(accrued, forecast_usd6, text):
+    sheet = BalanceSheet(hardware_usd6=98_404_000, accrued=accrued, supply=SHARE)
+
+    assert BookValue(sheet, forecast_usd6).text == text
 
 
 def test_sell__no_market_to_compare_with__warns_of_the_book_value(

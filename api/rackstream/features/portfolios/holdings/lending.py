@@ -21,7 +21,7 @@ from rackstream.chain.views import Block
 from rackstream.domain.revenue.debt_replay import DebtReplay
 from rackstream.domain.revenue.earned_income import INDEX_BITS
 from rackstream.domain.revenue.rate_of_return import CashFlow
-from rackstream.features.history.books import Dated
+from rackstream.features.history.dated import Dated
 from rackstream.features.loans.contract import Facility
 from rackstream.features.loans.reader.loans import LentReading
 from rackstream.features.offerings.contract import first_block

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from rackstream.chain.contracts import ZERO_ADDRESS
-from rackstream.features.history.books import Dated
+from rackstream.features.history.dated import Dated
 from rackstream.features.portfolios.ledger import SUBSCRIBING, TRADING, LedgerEntry
 from rackstream.types import Address
 

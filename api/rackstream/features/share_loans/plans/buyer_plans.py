@@ -96,7 +96,10 @@ async def plan_purchase(context: ShareLoanContext, loan: ShareLoanId, units: int
         average_usd6=position.price_usd6,
     )
     plan = await with_other_offers(plan, deal, ShareOfferReader(platform), context.moment.head)
-    return await with_book_value(plan, platform, NoticeReader(platform), position.price_usd6)
+    notices = NoticeReader(platform)
+    return await with_book_value(
+        plan, platform, notices, units=units, price_usd6=position.price_usd6
+    )
 
 
 def _not_for_sale(position: LoanPosition) -> str | None:

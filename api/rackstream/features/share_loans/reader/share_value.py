@@ -1,7 +1,8 @@
 """Values a share as collateral, to help lenders decide how much to lend on it.
 
-A share's *cover* is its book value, or a year's income if that is more: GPUs that are written off
-still earn. If a default has lowered the book value, only that counts. Trades do not move the cover.
+A share's *cover* is its book value without estimated rent, or a year's income if that is more: GPUs
+that are written off still earn. If a default has lowered the book value, only that counts. Trades
+do not move the cover.
 """
 
 from __future__ import annotations
@@ -60,7 +61,7 @@ class ShareValueReader:
         share = (await reading.cluster(cluster_id)).share
         if not (share and share.supply):
             return None
-        last_trade, (sheet, _), cover_usd6 = await asyncio.gather(
+        last_trade, sheet, cover_usd6 = await asyncio.gather(
             self._offers.last_real_trade(cluster_id, block.number),
             read_balance_sheet(self.notices, reading, cluster_id),
             self.cover_down(block, cluster_id),
@@ -98,7 +99,8 @@ class ShareValueReader:
 
     @cached()
     async def _book_value(self, block: Block, cluster_id: int) -> BookValue | None:
-        return await read_book_value(self.notices, await self._reading(block), cluster_id)
+        book = await read_book_value(self.notices, await self._reading(block), cluster_id)
+        return BookValue(book.unimpaired.without_estimate()) if book else None
 
     @cached()
     async def _yearly_income_down(self, block: Block, cluster_id: int) -> int | None:

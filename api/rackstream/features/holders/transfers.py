@@ -6,7 +6,11 @@ from rackstream.chain.plan import NEXT_BLOCK, OutOfDate, Plan
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Log
 from rackstream.errors import InvalidInput, TransactionRefused
+from rackstream.features.income.reader import newest_block
+from rackstream.features.notices.reader import NoticeReader
 from rackstream.features.shares.reader import transfer_refusal
+from rackstream.features.trades.accrued_terms import describe_accrued, sellers_risks
+from rackstream.features.trades.book_value import read_balance_sheet
 from rackstream.formatting import price, share_count, shares, utc
 from rackstream.kit.local_node import has_shortcuts
 from rackstream.option_names import uses_keywords
@@ -70,12 +74,16 @@ async def plan_transfer(
         block = await platform.client.block(earlier[0].block_number)
         done_before = f"You have already transferred {what}, on {utc(block.time)}."
     unclaimed = await share.claimable_usd6(owner, block=NEXT_BLOCK)
+    sheet = await read_balance_sheet(
+        NoticeReader(platform), await newest_block(platform), cluster_id
+    )
     return Plan.of(
         share.step("transfer", to, units, text=f"Transfer {what}."),
         terms=[
+            *sellers_risks(sheet, units),
             "You get no payment for these shares, and cannot take them back.",
-            f"You keep the income earned so far, of which {price(unclaimed)} is not claimed yet.",
-            "The receiver gets the shares' later income, including what is still streaming.",
+            f"You keep the income streamed so far, of which {price(unclaimed)} is not claimed yet.",
+            *describe_accrued(sheet),
         ],
         done_before=done_before,
         recheck=recheck,
