@@ -59,7 +59,7 @@ def test_advice__monthly_invoices__is_calm_until_one_is_missing(story):
     assert "Cluster 1: Loan awaits income" not in hook.titles
 
     platform.simulate(1, days=34, revenue=0)
-    platform.pay(1, MONTHLY_INVOICE).send()
+    platform.pay(1, MONTHLY_INVOICE, first_day=story.date(days_ahead=0)).send()
     story.stage("an invoice comes a week late")
     assert story.notice(SENIOR, "late-loan").weight == "warning"
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from rackstream.domain.revenue.earned_income import BOUNDARY_SECONDS
 from rackstream.features.income.reader import PortfolioPage
 from rackstream.features.notices.notice import WARNING, Action, Kind, Notice
-from rackstream.formatting import UNIT, cents, utc
+from rackstream.formatting import UNIT, dollars, utc
 
 
 def warn_late_instalments(page: PortfolioPage, now: int) -> Iterator[Notice]:
@@ -20,7 +20,7 @@ def warn_late_instalments(page: PortfolioPage, now: int) -> Iterator[Notice]:
             continue
         cluster_id = row.cluster.reading.id
         text = (
-            f"{cents(row.claimable.held_usd6)} of your income waits in daily instalments. One was"
+            f"{dollars(row.claimable.held_usd6)} of your income waits in daily instalments. One was"
             f" due on {utc(plan.due_at)}, and no keeper has released it. Anybody can, once a day."
         )
         command = f"rackstream income distribute {cluster_id}"

@@ -70,8 +70,8 @@ def warn_loans(
             yield Notice(Kind.WAITING_LOAN, INFO, cluster_id, text, move or action, key=rank)
         elif loan.late_days:
             text = (
-                f"Loan {rank} is {describe_lateness(loan)}: holders get no income until it catches"
-                f" up, and from {utc(ends)} on it is in default. {own_money}"
+                f"Loan {rank} is {describe_lateness(loan)}: holders get no new income until it"
+                f" catches up, and from {utc(ends)} on it is in default. {own_money}"
             ).rstrip()
             yield Notice(
                 Kind.LATE_LOAN,

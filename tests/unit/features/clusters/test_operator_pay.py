@@ -1,10 +1,12 @@
 """A change of operator: each is paid for its own hours, and is told so."""
 
 import pytest
+from ape import chain
 
 from rackstream.chain import roles
 from rackstream.features.clusters.reader.operator_pay import MAX_TERMS
 from rackstream.features.votes.tasks import VoteTasks
+from rackstream.formatting import utc
 from tests.support.contracts.scenario import USD, current_epoch, travel_to_epoch
 from tests.support.features.owners import (  # noqa: F401
     days_later,
@@ -40,7 +42,8 @@ def replaced(terminal, financed_cluster, recorded_scenario, run_keeper, holder, 
     run_keeper(VoteTasks)
     days_later(14)
     recorded_scenario.give_usd(holder, 50_000 * USD)
-    terminal.ok("income pay 1 --dollars 50000", holder)
+    today = utc(chain.pending_timestamp)[:10]
+    terminal.ok(f"income pay 1 --dollars 50000 --first-day {today}", holder)
     sent, _ = run_keeper(VoteTasks)
     assert sent == ["pay-old-operator", "make-call", "make-call"]
     cost_usd6, _ = recorded_scenario.system.waterfall.operatorDueUsd6(1)
@@ -97,6 +100,17 @@ def test_appoint__income_waits__sets_it_aside_for_the_old_operator(
     former, _ = recorded_scenario.system.waterfall.operatorAccounts(2)
     assert former[0] == operator.address
     assert former[3] == 5 * USD
+
+
+@pytest.mark.usefixtures("direct_cluster")
+def test_withdraw__former_operator_in_arrears__is_told_what_it_is_owed(
+    terminal, issuer, operator, customer
+):
+    terminal.ok(f"cluster appoint 2 --power operator --who {customer}", issuer)
+    terminal.ok(f"cluster dismiss-operator 2 --who {operator}", issuer)
+    days_later(2)
+
+    assert "income has not covered your $" in terminal.ok("income withdraw-costs 2", operator)
 
 
 @pytest.mark.usefixtures("direct_cluster")

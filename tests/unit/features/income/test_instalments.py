@@ -57,6 +57,17 @@ def test_pay__no_days__distributes_and_streams_for_a_month(terminal, system, cus
     assert held_days(system) == 30
 
 
+def test_pay__earlier_income_waits__gives_its_own_split(terminal, system, customer):
+    terminal.ok(f"income pay 1 --dollars 7000 --first-day {date_in(-1)}", customer)
+
+    paid = terminal.json("income pay 1 --dollars 50000", customer)
+
+    levels = ("operatorUsd6", "tranchesUsd6", "reserveUsd6", "holdersUsd6")
+    assert sum(int(paid[level]) for level in levels) == 50_000 * USD
+    distributed = terminal.json("income distribute 1")
+    assert int(distributed["instalmentsUsd6"]) == system.waterfall.instalments(1).heldUsd6 > 0
+
+
 def test_pay__one_stated_day__holds_nothing_back(terminal, system, customer):
     terminal.ok(f"income pay 1 --dollars 50000 --first-day {date_in(-1)}", customer)
 
