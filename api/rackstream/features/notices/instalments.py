@@ -7,16 +7,15 @@ from collections.abc import Iterator
 from rackstream.domain.revenue.earned_income import BOUNDARY_SECONDS
 from rackstream.features.income.reader import PortfolioPage
 from rackstream.features.notices.notice import WARNING, Action, Kind, Notice
-from rackstream.formatting import UNIT, dollars, utc
+from rackstream.formatting import CENT, dollars, utc
 
 
 def warn_late_instalments(page: PortfolioPage, now: int) -> Iterator[Notice]:
-    """A release is late once the previous instalment has streamed. Keepers can leave instalments
-    below a dollar to the next distribution."""
+    """A release is late once the previous instalment has streamed."""
     for row in page.rows:
         plan = row.share.instalments
         is_late = plan.is_releasable(now - BOUNDARY_SECONDS)
-        if not (is_late and plan.daily_usd6 >= UNIT and row.claimable.held_usd6):
+        if not (is_late and row.claimable.held_usd6 >= CENT):
             continue
         cluster_id = row.cluster.reading.id
         text = (

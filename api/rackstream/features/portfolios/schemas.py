@@ -235,7 +235,8 @@ class ValuationAnswer(Model):
     block: AnswerBlock
     book_usd6: BigInteger = Field(
         description="The book value of all the address's shares, in 10⁻⁶ dollars: their part of"
-        " the depreciated hardware and the reserves, less loans and unpaid running costs."
+        " the depreciated hardware, the reserves and the accrued income, less loans and unpaid"
+        " running costs."
     )
     claimable_usd6: BigInteger = Field(
         description="All money that the address can claim now, income or otherwise, in 10⁻⁶"

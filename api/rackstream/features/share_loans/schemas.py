@@ -51,8 +51,9 @@ class ListedShareLoanOffer(Row):
         " fund, in 10⁻⁶ dollars."
     )
     share_cover_usd6: BigInteger | None = Field(
-        description="The value of a whole share as collateral, in 10⁻⁶ dollars: its book value, or"
-        " a year's income if that is more. Compare it with `limitUsd6`. Null if unknown."
+        description="The value of a whole share as collateral, in 10⁻⁶ dollars: its book value"
+        " without estimated rent, or a year's income if that is more. Compare it with `limitUsd6`."
+        " Null if unknown."
     )
 
 

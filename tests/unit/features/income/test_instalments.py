@@ -133,6 +133,20 @@ def test_keeper__an_instalment_is_due__releases_it_once(system, invoiced, run_ke
     assert held_days(system) == 29
 
 
+def test_keeper__a_strangers_dust__releases_it_so_that_no_invoice_waits_behind_it(
+    system, invoiced, run_keeper, customer, relayer
+):
+    chain.mine(timestamp=invoiced.lastDueAt + 31 * DAY)
+    system.waterfall.release(1, sender=relayer)
+    system.stablecoin.approve(system.waterfall, 92, sender=customer)
+    system.waterfall.receiveIncomeOver(1, 92, 0, bytes(32), 92, sender=customer)
+    assert system.waterfall.instalments(1).dailyUsd6 == 1
+
+    chain.mine(timestamp=system.waterfall.instalments(1).dueAt)
+
+    assert run_keeper(KEEPER)[0] == ["release-instalment"]
+
+
 def test_keeper__the_stablecoin_is_paused__sends_nothing_and_counts_the_instalment(
     system, invoiced, run_keeper, deployer
 ):
