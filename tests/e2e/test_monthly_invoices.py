@@ -10,7 +10,7 @@ import rackstream
 
 USD = 10**6
 DAY = 86_400
-DAILY_RENT = 1_000
+DAILY_RENT = 320
 SHARES = 1_000
 SPEC = {"tariff": "$0/kWh", "contractedRate": "$0.50/GPU-hour", "reserveShare": "0%"}
 DAILY_INCOME = DAILY_RENT - 8 * 24 * 0.5

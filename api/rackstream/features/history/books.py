@@ -121,19 +121,22 @@ class Books:
                 for (loan, _), debt_usd6 in zip(self.debts, debts_usd6, strict=True)
             )
             costs_usd6 = self._unpaid_costs_usd6(time)
-            deductions = deductions_of(
-                spec,
-                costs_usd6=costs_usd6,
-                lenders_usd6=self._arrears_usd6(debts_usd6, time),
-                reserve_usd6=reserve_usd6,
-            )
+            accrued = AccruedIncome()
+            if income is not None:
+                deductions = deductions_of(
+                    spec,
+                    costs_usd6=costs_usd6,
+                    lenders_usd6=self._arrears_usd6(debts_usd6, time),
+                    reserve_usd6=reserve_usd6,
+                )
+                accrued = income.at(time, deductions)
             yield BalanceSheet(
                 hardware_usd6=hardware_usd6,
                 reserve_usd6=reserve_usd6,
                 debts_usd6=debts_usd6,
                 undrawn_usd6=self._undrawn_usd6(time),
                 unpaid_costs_usd6=costs_usd6,
-                accrued=income.at(time, deductions) if income else AccruedIncome(),
+                accrued=accrued,
                 supply=self.supply_at(time),
                 time=time,
                 live_since=epoch_start(Epoch(cluster.first_epoch)),

@@ -66,6 +66,8 @@ def test_balance_sheets__after_a_repayment_and_a_draw__have_every_asset_and_debt
         undrawn_usd6=1_000 * USD,
         unpaid_costs_usd6=60 * USD,
         supply=100 * SHARE,
+        time=at(20),
+        live_since=at(0),
     )
     assert sheet.per_share_down == (9_800 + 30 - 2_020 - 1_000 - 60) * USD // 100
 
