@@ -89,9 +89,12 @@ abstract contract WaterfallOperators is WaterfallCosts {
             _takeFrom(rest, accounts[i], _termAccounts[clusterId][i]);
         }
         rest.assignedUsd6 = rest.assignedUsd6 + assignedUsd6 - assignedBefore;
-        for (uint256 i; i < terms.length && rest.assignedUsd6 > rest.dueUsd6; ++i) {
+        if (terms.length == 0) return accounts;
+        // While nobody is in office, the running hours have no claimant, and must not come before arrears.
+        uint256 firstUsd6 = REGISTRY.hasOperator(clusterId) ? rest.dueUsd6 : rest.paidUsd6;
+        for (uint256 i; i < terms.length && rest.assignedUsd6 > firstUsd6; ++i) {
             OperatorAccount memory account = accounts[i];
-            uint256 more = Math.min(rest.assignedUsd6 - rest.dueUsd6, account.dueUsd6 - account.assignedUsd6);
+            uint256 more = Math.min(rest.assignedUsd6 - firstUsd6, account.dueUsd6 - account.assignedUsd6);
             if (more == 0) continue;
             rest.assignedUsd6 -= more;
             account.assignedUsd6 += more;

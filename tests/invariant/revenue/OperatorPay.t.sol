@@ -2,78 +2,19 @@
 pragma solidity 0.8.37;
 
 import {Math} from "@openzeppelin/contracts/utils/math/Math.sol";
+import {Authorised} from "../../../contracts/access/Authorised.sol";
 import {Powers} from "../../../contracts/access/Powers.sol";
-import {ReportHeader} from "../../../contracts/oracle/interfaces/IMetricsOracle.sol";
 import {ClusterSpec} from "../../../contracts/registry/interfaces/IClusterRegistry.sol";
-import {OperatorAccount, WaterfallState} from "../../../contracts/revenue/interfaces/IWaterfall.sol";
-import {ClusterShare} from "../../../contracts/share/ClusterShare.sol";
-import {ClusterFigures} from "../../../contracts/types/ClusterFigures.sol";
+import {
+    IWaterfall,
+    OperatorAccount,
+    WaterfallState
+} from "../../../contracts/revenue/interfaces/IWaterfall.sol";
 import {vm} from "../Vm.sol";
-import {FaultsFixture} from "./FaultsFixture.sol";
+import {OperatorsFixture} from "./OperatorsFixture.sol";
 
-/// @notice Each operator is paid for its own hours, since release 0.9.0.
-contract OperatorPay is FaultsFixture {
-    /// @dev The contracted cost of an hour, and the energy cost of one at 40 kWh.
-    uint256 private constant HOUR_USD6 = GPUS * 0.3e6;
-    uint256 private constant ENERGY_USD6 = 6e6;
-
-    function setUp() external {
-        _buildWhole();
-        _deliver();
-    }
-
-    /// @dev A cluster without an offering, which pays the contracted rate for all time. Its first hour is next.
-    function _plain() private {
-        cluster = _otherCluster();
-        share = ClusterShare(registry.cluster(cluster).share);
-        registry.openFunding(cluster);
-        (address[] memory holders, uint256[] memory amounts) = (new address[](1), new uint256[](1));
-        (holders[0], amounts[0]) = (ALICE, 12_800 * SHARE);
-        share.issue(holders, amounts);
-        _appoint(OPERATOR);
-        registry.goLive(cluster);
-    }
-
-    function _role() private view returns (uint64) {
-        return Powers.over(Powers.OPERATOR, cluster);
-    }
-
-    function _appoint(address operator) private {
-        vm.prank(registry.issuerOf(cluster));
-        authority.grantRole(_role(), operator, 0);
-    }
-
-    function _dismiss(address operator) private {
-        vm.prank(registry.issuerOf(cluster));
-        authority.revokeRole(_role(), operator);
-    }
-
-    function _replace(address previous, address next) private {
-        _appoint(next);
-        _dismiss(previous);
-    }
-
-    /// @dev Reports the next `epochs`, with all GPUs available.
-    function meter(uint256 epochs, uint256 energyWh) external {
-        for (uint256 i = 0; i < epochs; ++i) {
-            (ReportHeader memory header, ClusterFigures[] memory figures) = _next(energyWh, GPUS);
-            _warp(Math.max(time, (uint256(header.epoch) + 1) * 1 hours));
-            oracle.postReport(header, figures, _sign(REPORTER_KEY, oracle.reportDigest(header, figures)));
-        }
-    }
-
-    function _pay(uint256 amountUsd6) private {
-        _earn(amountUsd6);
-        waterfall.distribute(cluster);
-    }
-
-    /// @return All that `operator` has withdrawn.
-    function _withdraws(address operator) private returns (uint256) {
-        bytes memory data = abi.encodeCall(waterfall.withdrawOperatingCost, (cluster, operator));
-        _try(operator, address(waterfall), data);
-        return usd.balanceOf(operator);
-    }
-
+/// @notice Each operator is paid for its own hours.
+contract OperatorPayTest is OperatorsFixture {
     function test_withdraw__the_invoice_comes_after_the_change__each_gets_its_own_hours() external {
         _plain();
         this.meter(99, 40_000);
@@ -124,23 +65,6 @@ contract OperatorPay is FaultsFixture {
         require(_withdraws(RIVAL) == 20 * (HOUR_USD6 + 9.6e6) - costUsd6 && _withdraws(OPERATOR) == costUsd6);
     }
 
-    function test_risk__income_is_not_distributed_before_the_change__later_hours_come_first() external {
-        this.run(45, GPUS);
-        _earn(50 * HOUR_USD6);
-        _replace(OPERATOR, RIVAL);
-        this.run(31, GPUS);
-        waterfall.distribute(cluster);
-        require(_withdraws(OPERATOR) == 20 * HOUR_USD6 && _withdraws(RIVAL) == 30 * HOUR_USD6);
-    }
-
-    function test_risk__a_stolen_key_is_dismissed__it_still_gets_the_arrears() external {
-        this.run(45, GPUS);
-        _replace(OPERATOR, HEIR);
-        this.run(1, GPUS);
-        _pay(10_000e6);
-        require(_withdraws(HEIR) == 0 && _withdraws(OPERATOR) == 50 * HOUR_USD6);
-    }
-
     function test_withdraw__an_outage_is_reported_after_the_change__pays_the_former_one_nothing() external {
         _warp(time + 20 days);
         _replace(OPERATOR, RIVAL);
@@ -185,6 +109,142 @@ contract OperatorPay is FaultsFixture {
         require(_withdraws(OPERATOR) == 55 * HOUR_USD6);
     }
 
+    function test_withdraw__the_unpaid_operator_resigns_and_nobody_follows__its_arrears_come_first()
+        external
+    {
+        _plain();
+        this.meter(99, 0);
+        vm.prank(OPERATOR);
+        authority.renounceRole(_role(), OPERATOR);
+        this.meter(101, 0);
+        _pay(110 * HOUR_USD6);
+        require(_withdraws(OPERATOR) == 100 * HOUR_USD6, "empty hours came first");
+        _appoint(RIVAL);
+        require(_withdraws(RIVAL) == 10 * HOUR_USD6);
+    }
+
+    function test_withdraw__the_last_one_leaves_after_32_terms__its_pay_is_not_assigned_again() external {
+        _changeHourly(32);
+        this.run(10, GPUS);
+        _pay(10 * HOUR_USD6);
+        require(_withdraws(address(32)) == 10 * HOUR_USD6);
+        _dismiss(address(32));
+        _pay(HOUR_USD6);
+        _checkAccounts();
+        require(_withdraws(OPERATOR) == HOUR_USD6);
+    }
+
+    function test_withdraw__again_after_more_income__pays_only_the_rest() external {
+        this.run(15, GPUS);
+        _pay(8 * HOUR_USD6);
+        require(_withdraws(OPERATOR) == 8 * HOUR_USD6);
+        _replace(OPERATOR, RIVAL);
+        this.run(6, GPUS);
+        _pay(9 * HOUR_USD6);
+        require(_withdraws(OPERATOR) == 12 * HOUR_USD6 && _withdraws(RIVAL) == 5 * HOUR_USD6);
+        _pay(100 * HOUR_USD6);
+        require(_withdraws(OPERATOR) == 20 * HOUR_USD6 && _withdraws(RIVAL) == 5 * HOUR_USD6);
+        require(waterfall.state(cluster).operatorPaid == 25 * HOUR_USD6);
+    }
+
+    function test_withdraw__nothing_is_owed__only_a_stranger_lacks_the_power() external {
+        _replace(OPERATOR, RIVAL);
+        _expectNothing(OPERATOR);
+        _expectNothing(RIVAL);
+        vm.expectRevert(
+            abi.encodeWithSelector(
+                Authorised.Authorised_MissingPower.selector, STRANGER, Powers.OPERATOR, cluster
+            )
+        );
+        vm.prank(STRANGER);
+        waterfall.withdrawOperatingCost(cluster, STRANGER);
+    }
+
+    function _expectNothing(address operator) private {
+        vm.expectRevert(
+            abi.encodeWithSelector(IWaterfall.Waterfall_NothingToWithdraw.selector, cluster, operator)
+        );
+        vm.prank(operator);
+        waterfall.withdrawOperatingCost(cluster, operator);
+    }
+
+    function test_withdraw__pay_was_left_for_180_days__is_closed_to_other_former_operators() external {
+        _changeHourly(2);
+        _pay(10_000e6);
+        _warp(time + 180 days);
+        require(_withdraws(address(1)) == HOUR_USD6 && _withdraws(STRANGER) == 0);
+        require(_withdraws(OPERATOR) == (TEST_EPOCHS + 1) * HOUR_USD6);
+    }
+
+    function test_withdraw__the_former_one_is_blacklisted__names_another_payee() external {
+        _changeHourly(1);
+        _pay(10_000e6);
+        usd.blacklist(OPERATOR);
+        vm.prank(OPERATOR);
+        waterfall.withdrawOperatingCost(cluster, HEIR);
+        require(usd.balanceOf(HEIR) == (TEST_EPOCHS + 1) * HOUR_USD6);
+    }
+
+    function test_operatorAccounts__pay_is_kept__for_180_days_from_the_first_booking_or_the_last_income()
+        external
+    {
+        _changeHourly(2);
+        waterfall.distribute(cluster);
+        uint256 bookedAt = time;
+        _warp(time + 10 days);
+        _pay(HOUR_USD6 + waterfall.operatorAccounts(cluster)[2].dueUsd6);
+        uint256 paidAt = time;
+        _warp(time + 1);
+        waterfall.distribute(cluster);
+        OperatorAccount[] memory accounts = waterfall.operatorAccounts(cluster);
+        require(accounts[0].keptUntil == paidAt + 180 days && accounts[1].keptUntil == bookedAt + 180 days);
+        require(accounts[2].keptUntil == 0 && accounts[2].operator == address(0));
+    }
+
+    function test_operatorAccounts__the_largest_amounts__fit_their_fields() external {
+        ClusterSpec memory spec = _spec();
+        (spec.gpuSetRoot, spec.gpuCount) = (bytes32(uint256(2)), 1_000_000);
+        spec.contractedRateUsd6PerGpuHour = 100e6;
+        cluster = registry.registerCluster(address(this), uint64(12_800 * SHARE), spec);
+        registry.registerShare(
+            cluster, _new("ClusterShare", abi.encode("Large", "LARGE", cluster, extension))
+        );
+        _launch();
+        _warp(time + 9000 hours);
+        _replace(OPERATOR, RIVAL);
+        _warp(time + 26 hours);
+        _pay(1e18);
+        require(_withdraws(OPERATOR) == 9000 * 100e12);
+        _checkAccounts();
+        require(waterfall.operatorAccounts(cluster)[0].paidUsd6 == 9000 * 100e12);
+    }
+
+    function test_operatorAccounts__after_the_year_2106__keeps_the_date() external {
+        _warp(START + 100 * 365 days);
+        _replace(OPERATOR, RIVAL);
+        waterfall.distribute(cluster);
+        require(waterfall.operatorAccounts(cluster)[0].keptUntil == time + 180 days);
+    }
+
+    function test_distribute__a_terms_last_hour_is_final__prices_it_for_the_last_time() external {
+        _changeHourly(1);
+        waterfall.distribute(cluster);
+        uint32 untilEpoch = registry.operatorTerms(cluster)[0].untilEpoch;
+        vm.mockCallRevert(
+            address(oracle), abi.encodeCall(oracle.readingBefore, (cluster, untilEpoch)), "again"
+        );
+        _pay(10_000e6);
+        require(_withdraws(OPERATOR) == (TEST_EPOCHS + 1) * HOUR_USD6);
+    }
+
+    /// @dev The operators 1 to `count` follow each other, and each runs for an hour.
+    function _changeHourly(uint160 count) private {
+        for (uint160 i = 0; i < count; ++i) {
+            _replace(i == 0 ? OPERATOR : address(i), address(i + 1));
+            this.run(1, GPUS);
+        }
+    }
+
     function test_noteOperator__the_admin_or_a_stranger_calls_it__changes_nothing() external {
         authority.execute(address(registry), abi.encodeCall(registry.noteOperator, (cluster, PUPPET)));
         registry.noteOperator(cluster, OPERATOR);
@@ -193,10 +253,7 @@ contract OperatorPay is FaultsFixture {
 
     function test_dismiss__the_terms_are_full_and_the_stablecoin_is_paused__works() external {
         usd.pause();
-        for (uint160 i = 0; i < 40; ++i) {
-            _replace(i == 0 ? OPERATOR : address(i), address(i + 1));
-            this.run(1, GPUS);
-        }
+        _changeHourly(40);
         usd.unpause();
         _earn(10_000e6);
         uint256 gas = gasleft();
