@@ -14,6 +14,7 @@ from rackstream.features.offerings.promises import has_safeguards
 from rackstream.features.platform.known_issues import blocks_everywhere, single_admin_risk
 from rackstream.features.platform.reader import RoleReader
 from rackstream.features.shares.contract import Order, OrderKind
+from rackstream.features.shares.messages import order_conditions
 from rackstream.features.shares.reader import OpenOrderReader
 from rackstream.formatting import share_count, utc
 from rackstream.types import Address, ClusterId
@@ -124,7 +125,7 @@ def receivers_notice(order: Order) -> Notice:
 def _tell_receiver(order: Order) -> Notice:
     text = (
         f"Legal order {order.order_id} moves {share_count(order.amount)} from {order.owner} to this"
-        f" wallet. Once the trustee has confirmed it, anybody can execute it between"
+        f" wallet{order_conditions(order)}. Anybody can execute it between"
         f" {utc(order.executable_at)} and {utc(order.expires_at)}. You must be admitted then."
     )
     action = Action("See it", _GLOSSARY, f"rackstream legal-order view {order.order_id}")
@@ -137,8 +138,8 @@ def _tell_receiver(order: Order) -> Notice:
 def _tell_replacement(order: Order) -> Notice:
     """Tell the wallet that replaces a lost one when it can execute the recovery order."""
     text = (
-        f"This wallet is to replace {order.owner}: once the trustee has confirmed it, execute order"
-        f" {order.order_id} between {utc(order.executable_at)} and {utc(order.expires_at)}."
+        f"This wallet is to replace {order.owner}: execute order {order.order_id} between"
+        f" {utc(order.executable_at)} and {utc(order.expires_at)}{order_conditions(order)}."
     )
     command = f"rackstream legal-order execute {order.order_id}"
     action = Action("Execute it", _GLOSSARY, command)
