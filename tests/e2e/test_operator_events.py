@@ -38,8 +38,9 @@ def check(site, *, up, of):
     age = site.now() - epoch_start(site.read(lambda chain: chain.cluster(1)).first_epoch)
     state = site.read(lambda chain: chain.waterfall.state(1))
     hardware_usd6 = PRICE * USD * of / 4 * (1 - age / LIFE_SECONDS)
-    equity_usd6 = hardware_usd6 + state.reserve_assigned - days.debt_usd6
     cluster = site.platform.cluster(1)
+    unstreamed_usd6 = state.holders_assigned - cluster.streamed_usd6
+    equity_usd6 = hardware_usd6 + state.reserve_assigned + unstreamed_usd6 - days.debt_usd6
     assert site.platform.portfolio(HOLDER).valuation.book_usd6 == pytest.approx(
         equity_usd6, rel=0.001
     )

@@ -172,6 +172,8 @@ def test_portfolio__gain_and_annual_return__equal_the_ledger(aged, visitor, who)
     portfolio = aged.platform.portfolio(who)
     # Every purchase cost more than the shares' present book value.
     value = sum(aged.book_usd6(symbol) * aged.shares[symbol][who] for symbol in SYMBOLS)
+    value += aged.uninvoiced_usd6() * aged.shares["INV"][who]
+    unstreamed = sum(aged.unstreamed_usd6(symbol) * aged.shares[symbol][who] for symbol in SYMBOLS)
     flows = [flow for flow in (*aged.flows[who], (aged.now(), value)) if flow[1]]
     invested = -sum(min(usd6, 0) for _, usd6 in flows)
     gain = sum(usd6 for _, usd6 in flows)
@@ -179,10 +181,10 @@ def test_portfolio__gain_and_annual_return__equal_the_ledger(aged, visitor, who)
 
     assert total.paid_usd6 == invested
     assert total.bid_usd6 == sum(shares[who] for shares in aged.shares.values()) * BID * USD
-    # The ledger counts income at its distribution, a day before it has streamed.
+    # The ledger counts income at its distribution, before it has streamed.
     assert total.current_gain_usd6 == pytest.approx(gain, abs=invested / 1_000)
     assert total.paid_back_bps == pytest.approx(
-        10_000 * (gain + invested - value) / invested, abs=10
+        10_000 * (gain + invested - value - unstreamed) / invested, abs=10
     )
     assert portfolio.annual_return.irr_bps == pytest.approx(10_000 * xirr(flows), abs=20)
     path = f"/portfolio/{aged.address(who)}"
@@ -296,7 +298,7 @@ def test_gain__claim_transfer_or_purchase__does_not_rise(aged, has_bids):
     # A purchase lowers the gain by what was paid above book value.
     before, _ = gains(EVE)
     aged.trade(EVE, "FIN", 100, ASK)
-    premium = 100 * max(ASK * USD - aged.book_usd6("FIN"), 0)
+    premium = 100 * max(ASK * USD - aged.book_usd6("FIN") - aged.unstreamed_usd6("FIN"), 0)
     assert gains(EVE)[0] == pytest.approx(before - premium, abs=USD)
 
     before = [*gains(ALICE), *gains(EVE)]

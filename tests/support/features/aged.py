@@ -151,7 +151,7 @@ class Aged:
         self.shares[symbol][receiver] += shares
 
     def book_usd6(self, symbol):
-        """A share's book value, from the contracts' state."""
+        """A share's book value without its accrued income, from the contracts' state."""
         cluster_id = SYMBOLS.index(symbol) + 1
         now = int(self.now().timestamp())
 
@@ -165,6 +165,19 @@ class Aged:
         hardware = spec.pricePaidUsd6 * (1 - age / spec.depreciationLifeSeconds)
         *_, debt = self.debt[symbol].values()
         return (hardware + read("Waterfall", "state").reserveAssigned - debt) / SUPPLY[symbol]
+
+    def unstreamed_usd6(self, symbol):
+        """A share's part of the income that is distributed, but has not reached the holders."""
+        state = self.platform.contract("Waterfall").functions.state(SYMBOLS.index(symbol) + 1)
+        *_, assigned_usd6, passed_on_usd6 = state.call()
+        *_, in_stream, _, _ = (
+            self.platform.contract("ClusterShare", symbol).functions.streamState().call()
+        )
+        return (assigned_usd6 - passed_on_usd6 + in_stream / 2**72) / SUPPLY[symbol]
+
+    def uninvoiced_usd6(self):
+        """What a share of INV has earned since its last invoice. Its twin DAY has paid that out."""
+        return self.holders["DAY"][month_of(self.now())] / SUPPLY["INV"]
 
     def hours_by_month(self, symbol):
         """Map each month to the simulated day of each of its hours."""
