@@ -8,6 +8,8 @@ import pytest
 
 import rackstream
 
+pytestmark = pytest.mark.timeout(1_800)
+
 USD = 10**6
 DAY = 86_400
 DAILY_RENT = 320

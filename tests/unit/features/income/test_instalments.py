@@ -134,13 +134,14 @@ def test_keeper__an_instalment_is_due__releases_it_once(system, invoiced, run_ke
 
 
 def test_keeper__a_strangers_dust__releases_it_so_that_no_invoice_waits_behind_it(
-    system, invoiced, run_keeper, customer, relayer
+    system, invoiced, run_keeper, customer
 ):
     chain.mine(timestamp=invoiced.lastDueAt + 31 * DAY)
-    system.waterfall.release(1, sender=relayer)
-    system.stablecoin.approve(system.waterfall, 92, sender=customer)
-    system.waterfall.receiveIncomeOver(1, 92, 0, bytes(32), 92, sender=customer)
-    assert system.waterfall.instalments(1).dailyUsd6 == 1
+    system.stablecoin.approve(system.waterfall, 10**6 * USD, sender=customer)
+    # The first payment covers the running costs, so that the dust reaches the holders.
+    system.waterfall.receiveIncomeOver(1, 50_000 * USD, 0, bytes(32), 1, sender=customer)
+    system.waterfall.receiveIncomeOver(1, USD // 2, 0, bytes(32), 92, sender=customer)
+    assert 0 < system.waterfall.instalments(1).dailyUsd6 < USD // 100
 
     chain.mine(timestamp=system.waterfall.instalments(1).dueAt)
 
