@@ -12,7 +12,10 @@ from tests.compatibility.stored import ROOT
 
 BREAKS = {
     "scripts": {"deploy: --release ": "`deploy --release`"},
-    "verbs": {"platform deploy: --release ": "`deploy --release`"},
+    "verbs": {
+        "offering refund: --pay-lost-wallet ": "`offering refund --pay-lost-wallet`",
+        "platform deploy: --release ": "`deploy --release`",
+    },
     "library": {"deploy: takes release$": "`release=`", "has yield_bps$": "`yield_bps`"},
     "json_keys": {
         r"cluster (list|view) --json: has (yieldBps|incomeUsd6|seconds|supply|until)$": "`yieldBps`"

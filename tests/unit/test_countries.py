@@ -2,7 +2,7 @@
 
 import pytest
 
-from rackstream.countries import country_name, country_warnings, parse_country
+from rackstream.countries import country_name, parse_country
 from rackstream.errors import Malformed
 
 
@@ -26,15 +26,7 @@ def test_parse_country__code_or_name__is_the_country(given, name):
     assert country_name(parse_country(given)) == name
 
 
-@pytest.mark.parametrize("given", ["", 0, 1_000, "+49", "N/A", "Korea", True, None])
+@pytest.mark.parametrize("given", ["", 0, 1_000, "+49", 1, "49", "N/A", "Korea", True, None])
 def test_parse_country__anything_else__is_malformed(given):
     with pytest.raises(Malformed):
         parse_country(given)
-
-
-def test_country_warnings__telephone_codes__names_those_that_are_no_country():
-    """44 is also the ISO number of the Bahamas, and 528 that of the Netherlands."""
-    (warning,) = country_warnings([1, 44, 49])
-
-    assert "number 1 or 49." in warning
-    assert country_warnings([44, 528]) == []

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
@@ -33,7 +33,7 @@ from rackstream.fleet.fleet_file import (
 )
 from rackstream.formatting import price as format_price
 from rackstream.kit.cli.connection import Connection, node_urls
-from rackstream.kit.units import DOLLARS, THOUSANDS
+from rackstream.kit.units import PER_MILLION_TOKENS
 from rackstream.notify.destinations import Destination, destinations_of, parse_heartbeat
 from rackstream.redaction import host_of
 from rackstream.settings import (
@@ -131,7 +131,6 @@ class Sale:
     slots: int | None
     reads_images: bool | None = None
     image_tokens: int | None = None
-    warnings: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -429,23 +428,11 @@ def _sale(table: dict[str, Any], folder: Path, problems: Problems) -> Sale | Non
         slots=slots,
         reads_images=reads_images,
         image_tokens=image_tokens,
-        warnings=tuple(_comma_warnings(table)),
     )
 
 
-def _comma_warnings(table: Mapping[str, Any]) -> Iterator[str]:
-    """Warn of a price such as "$1,250", whose comma may be meant as a decimal point."""
-    for key in ("input", "output", "cachedInput"):
-        text = str(table.get(key)).strip()
-        if THOUSANDS.fullmatch(text):
-            yield (
-                f'{key} = "{text}" in [[sell]] is read as {text.replace(",", "")} per million'
-                f' tokens. If the comma is a decimal point, write "{text.replace(",", ".")}"'
-            )
-
-
 def _cached_price(value: object, price: Price) -> int:
-    cached = DOLLARS.parse(value, "cachedInput")
+    cached = PER_MILLION_TOKENS.parse(value, "cachedInput")
     if cached > price.input:
         raise InvalidInput(
             f"cachedInput is {format_price(cached)}, above the input price of"
@@ -564,7 +551,7 @@ def _chain_id(document: Mapping[str, Any]) -> int:
 
 
 def _dollars(table: Mapping[str, Any], key: str) -> int:
-    return DOLLARS.parse(table.get(key), key)
+    return PER_MILLION_TOKENS.parse(table.get(key), key)
 
 
 def _table(document: Mapping[str, Any], key: str) -> dict[str, Any]:

@@ -27,7 +27,7 @@ _SECONDS_IN: Final = {
 }
 
 _NUMBER_AND_UNIT: Final = re.compile(r"([-+$\d\s.,_]*+(?:[eE][-+\d_]+)?)(.*)", re.DOTALL)
-THOUSANDS: Final = re.compile(r"\$[1-9]\d{0,2},\d{3}")
+_THOUSANDS: Final = re.compile(r"\$[1-9]\d{0,2},\d{3}")
 
 
 @dataclass(frozen=True)
@@ -52,7 +52,7 @@ class Unit:
         size = self.sizes.get(spelling, self.sizes.get(spelling.removesuffix("s")))
         if size is None or not number or ("$" in number and not self.is_money):
             raise Malformed(key, value, f'a value such as "{self.show(self.example)}"')
-        if self.sizes is DOLLARS.sizes and THOUSANDS.fullmatch(number):
+        if self.sizes is DOLLARS.sizes and _THOUSANDS.fullmatch(number):
             # A single comma is ambiguous in rates. In totals it separates thousands.
             number = number.replace(",", "")
         exact = Fraction(parse_millionths(number, key), UNIT) * size
@@ -84,6 +84,7 @@ def _time(seconds: int) -> str:
 
 
 DOLLARS: Final = Unit({"": UNIT}, price, 300_000 * UNIT)
+PER_MILLION_TOKENS: Final = Unit({"": UNIT}, price, 2 * UNIT)
 PER_KWH: Final = Unit(
     {"": UNIT, "/kwh": UNIT, "/mwh": UNIT // 1_000}, lambda usd6: f"{price(usd6)}/kWh", 92_900
 )

@@ -202,3 +202,18 @@ class EnforcedCluster:
 
     def wait(self, seconds: int) -> None:
         travel_to(int(chain.blocks.head.timestamp) + seconds)
+
+
+def recover_wallet(
+    scenario: Scenario, lost: Wallet, replacement: AccountAPI, *, agent: AccountAPI
+) -> None:
+    """Replace a wallet in cluster 1, whose transfer agent is `agent`, and lift the freeze."""
+    enforcement = scenario.system.enforcement
+    attest_replacement(scenario, lost, replacement)
+    enforcement.freeze(1, lost, ALL, REFERENCE, sender=agent)
+    enforcement.proposeRecovery(1, lost, replacement, REFERENCE, sender=agent)
+    order_id = enforcement.orderCount()
+    enforcement.confirmOrder(order_id, sender=scenario.trustee)
+    chain.pending_timestamp = enforcement.order(order_id).executableAt
+    enforcement.executeOrder(order_id, sender=replacement)
+    enforcement.unfreeze(1, replacement, 0, sender=scenario.trustee)

@@ -41,14 +41,15 @@ def test_read__wrong_slots_or_cached_price__is_refused(path, first, second, mess
         config.read(path)
 
 
-def test_read__price_with_a_comma__is_read_as_thousands_with_a_warning(path):
+def test_read__price_with_an_ambiguous_comma__is_refused(path):
     add_sell_section(path, host="a")
     edit(path, "input = 2", 'input = "$1,250"')
 
-    (sale,) = config.read(path).sales
+    with pytest.raises(InvalidInput, match="1,250"):
+        config.read(path)
 
-    assert sale.price.input == 1_250 * 10**6
-    assert 'write "$1.250"' in sale.warnings[0]
+    edit(path, '"$1,250"', '"$1.250"')
+    assert config.read(path).sales[0].price.input == 1_250_000
 
 
 def test_apply__servers_are_down__known_ones_stay_and_get_the_changes(path, deployer, monkeypatch):

@@ -17,7 +17,7 @@ from rackstream.features.auctions.messages import (
 from rackstream.features.auctions.reader import Sale, Stage, enforceable_loan, read_sale
 from rackstream.features.loans.reader.vehicles import divide_price, facilities_of, facility_of
 from rackstream.features.prepayments.messages import describe_for_bidder
-from rackstream.features.shares.lost_payees import warn_if_lost
+from rackstream.features.shares.lost_payees import names_of, require_safe_payee
 from rackstream.formatting import at_least, dollars, price, utc
 from rackstream.types import DAY_SECONDS, Address
 
@@ -218,9 +218,12 @@ def ending(sale: Sale, now: int) -> Step | None:
 async def withdraw(platform: Platform, sender: Address, cluster_id: int, bidder: Address) -> Plan:
     """Plan to refund a bidder's bids that were outbid or have expired. Raises NotFound."""
     sale, _ = await read_sale(platform, cluster_id)
-    if bidder not in sale.refundable_usd6:
+    names = await names_of(platform, cluster_id, bidder)
+    steps = [withdrawal(sale, name) for name in names if name in sale.refundable_usd6]
+    if not steps:
         return Plan(note=f"{bidder} has no losing bid to withdraw.")
-    return await warn_if_lost(platform, Plan.of(withdrawal(sale, bidder)), cluster_id, bidder)
+    await require_safe_payee(platform, sender, cluster_id, bidder)
+    return Plan.of(*steps)
 
 
 def withdrawal(sale: Sale, bidder: Address) -> Step:

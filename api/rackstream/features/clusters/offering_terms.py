@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 from rackstream.config_files import Problems, check_keys, sha256_of
-from rackstream.countries import country_names, country_warnings, parse_country
+from rackstream.countries import country_names, parse_country
 from rackstream.domain.amounts import parse_millionths
 from rackstream.domain.revenue.financing_limits import MAX_LOANS
 from rackstream.domain.revenue.repayment_tables import equal_parts, level_payments, max_payment_bps
@@ -290,7 +290,6 @@ class OfferingPlan:
         yield from ON_ORDER.warnings(self.sale.on_order_bps)
         yield from MAX_TARIFF.warnings(self.charter.max_tariff)
         yield from MAX_CONTRACTED_RATE.warnings(self.charter.max_contracted_rate)
-        yield from (risk.text for risk in country_warnings(self.charter.excluded_countries))
         for loan in self.loans:
             if not loan.is_spare:
                 yield from MAX_RATE.warnings(loan.rate_bps)

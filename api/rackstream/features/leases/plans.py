@@ -26,9 +26,9 @@ from rackstream.features.leases.reader.statements import StatementCollector
 from rackstream.features.leases.risks import (
     explain_transfer,
     explain_waiver,
+    require_free,
     warn_curtailments,
     warn_downtime,
-    warn_shortage,
 )
 from rackstream.features.platform.known_issues import recovers_leases
 from rackstream.features.shares.payment_risks import PaymentRisks
@@ -158,13 +158,13 @@ async def plan_rental(
         if (lease.offer_id, lease.holder) == (posted.offer_id, sender)
     )
     calendar = await read_calendar(platform, book, offer.cluster_id, now)
+    require_free(calendar, offer, gpus, rented_hours)
     free = min(calendar.free(rented_hours), posted.gpus_left)
     block = await platform.client.scanned_head()
     curtailments = await CurtailmentReader(platform).read(offer.cluster_id, block.number)
     assurance = await assurance_term(platform, offer.cluster_id)
     terms = [
         *offer_lines(replace(posted, gpus_left=free), now),
-        *warn_shortage(calendar, offer, gpus, rented_hours),
         *warn_downtime(
             calendar, offer, gpus, rented_hours, await newest_hour(platform, offer.cluster_id)
         ),
@@ -185,7 +185,7 @@ async def plan_rental(
 
     async def recheck() -> None:
         fresh = await read_calendar(platform, await read_book(platform), offer.cluster_id, now)
-        if fresh.free(rented_hours) < min(free, gpus):
+        if fresh.free(rented_hours) < gpus:
             raise OutOfDate("other leases have taken its GPUs")
 
     return Plan.of(

@@ -1,4 +1,4 @@
-"""Words the warnings of a lessee's orders: GPUs that are taken or down, and what a holder loses."""
+"""Words the risks of a lessee's orders: GPUs that are taken or down, and what a holder loses."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from rackstream.domain.leases.delivery import assign_gpus
 from rackstream.domain.leases.gpu_lease import GpuLease
 from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.domain.terms import Risk, grave_risk
-from rackstream.features.leases.messages import hour_text
+from rackstream.features.leases.messages import LeaseRefused, hour_text
 from rackstream.features.leases.reader.curtailments import Curtailment
 from rackstream.formatting import counted, percent, price
 from rackstream.types import BPS, EPOCH_SECONDS, Address, Epoch
@@ -23,10 +23,8 @@ OUTAGE_HOURS: Final = 72
 """As in Leases.sol: after an outage this long, ending a lease costs no fee."""
 
 
-def warn_shortage(
-    calendar: GpuCalendar, offer: LeaseOffer, gpus: int, hours: range
-) -> Iterator[Risk]:
-    """Yield a warning if the cluster has fewer than `gpus` free GPUs in these hours."""
+def require_free(calendar: GpuCalendar, offer: LeaseOffer, gpus: int, hours: range) -> None:
+    """Raise LeaseRefused if the cluster has fewer than `gpus` free GPUs in these hours."""
     free = calendar.free(hours)
     if free >= gpus:
         return
@@ -34,7 +32,7 @@ def warn_shortage(
     if later := calendar.first_free(gpus, hours):
         beyond = ", which needs another offer" if later.stop > offer.until_epoch else ""
         text += f" Enough are free from {hour_text(later.start)}{beyond}."
-    yield grave_risk(f"{text} {_describe_remedy(offer, gpus, hours)}")
+    raise LeaseRefused(f"{text} Choose other hours, or fewer GPUs", value=gpus, limit=free)
 
 
 def warn_downtime(

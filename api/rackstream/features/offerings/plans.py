@@ -29,7 +29,12 @@ from rackstream.features.offerings.reader.vehicles import vehicle_of
 from rackstream.features.offerings.terms import FOR_THE_OWNER, WITHDRAWAL_NOTICE_SECONDS
 from rackstream.features.shares.contract import HoldingRefusal
 from rackstream.features.shares.contract_holders import risky_contracts
-from rackstream.features.shares.lost_payees import warn_if_lost
+from rackstream.features.shares.lost_payees import (
+    find_lost_payees,
+    names_of,
+    require_not_lost,
+    require_safe_payee,
+)
 from rackstream.formatting import UNIT, counted, price, utc
 from rackstream.kit.multicall import bundled
 from rackstream.types import DAY_SECONDS, Address, ClusterId, Epoch
@@ -158,45 +163,42 @@ async def unsubscribe(platform: Platform, sender: Address, cluster_id: int) -> P
 
 
 async def refund(
-    platform: Platform,
-    sender: Address,
-    cluster_id: int,
-    investor: Address | None = None,
-    pay_lost_wallet: bool = False,
+    platform: Platform, sender: Address, cluster_id: int, investor: Address | None = None
 ) -> Plan:
-    """Plan the refund that is due to `investor`, by default the sender. Raises Conflict if the
-    money would go to a lost wallet."""
+    """Plan the refunds that are due to `investor`, by default the sender, also in the name of a
+    wallet that it has replaced. Raises Conflict if the money would go to a lost wallet."""
     offering = await _known(platform, cluster_id)
     investor = investor or sender
-    amount = await offering.refundable_usd6(cluster_id, investor, block=NEXT_BLOCK)
-    if amount and not pay_lost_wallet and await _freeze_first(platform, cluster_id, investor):
-        raise Conflict(
-            f"{price(amount)} would go to a wallet that was reported lost in another cluster, so a"
-            " thief may hold its key. Ask the transfer agent to replace the wallet in cluster"
-            f" {cluster_id} too, or refund it anyway with --pay-lost-wallet",
-            value=investor,
-        )
-    plan = Plan.of(_refund_step(offering, cluster_id, investor, amount))
-    return await warn_if_lost(platform, plan, cluster_id, investor)
+    names = await names_of(platform, cluster_id, investor)
+    found = await read_each(offering, "refundableUsd6", cluster_id, of=names, block=NEXT_BLOCK)
+    steps = [_refund_step(offering, cluster_id, name, usd6) for name, usd6 in found.items() if usd6]
+    if not steps:
+        # The contract says why nothing is due.
+        return Plan.of(_refund_step(offering, cluster_id, investor, 0))
+    await require_safe_payee(platform, sender, cluster_id, investor)
+    if refunds_lost_wallets(platform) and await freeze_step(platform, cluster_id, investor):
+        require_not_lost(sender, [investor])
+    return Plan.of(*steps)
 
 
 async def refund_all(
-    platform: Platform, sender: Address, cluster_id: int, pay_lost_wallet: bool = False
+    platform: Platform, sender: Address, cluster_id: int
 ) -> tuple[Plan, dict[Address, Step]]:
     """Plan all due refunds, and return each investor's call too. If one fails, as for a frozen
-    investor, the others still go ahead. Lost wallets are frozen instead of refunded, unless
-    `pay_lost_wallet` is set."""
+    investor, the others still go ahead. Lost wallets are left out. Older contracts also freeze
+    them."""
     offering = await _known(platform, cluster_id)
     investors = await _subscribers(platform, cluster_id)
     found = await read_each(offering, "refundableUsd6", cluster_id, of=investors, block=NEXT_BLOCK)
     owed = [investor for investor in investors if found[investor]]
     freezes = {}
-    if refunds_lost_wallets(platform) and not pay_lost_wallet:
+    if refunds_lost_wallets(platform):
         freezes = await freeze_steps(platform, cluster_id, owed)
+    lost = await find_lost_payees(platform, cluster_id, owed)
     refunds = {
         investor: _refund_step(offering, cluster_id, investor, found[investor])
         for investor in owed
-        if investor not in freezes
+        if investor not in freezes and investor not in lost
     }
     total_usd6 = sum(found[investor] for investor in refunds)
     warnings = [
@@ -206,11 +208,19 @@ async def refund_all(
         )
         for wallet in await risky_contracts(platform.client, refunds)
     ]
+    left_out = [
+        f"{price(found[investor])} is not refunded: {payee} was reported lost."
+        for investor, payee in lost.items()
+    ]
     plan = Plan(
         [*freezes.values(), *await bundled(platform, list(refunds.values()), "refund")],
-        [f"This refunds {price(total_usd6)} to {counted(len(refunds), 'investor')}.", *warnings],
+        [
+            f"This refunds {price(total_usd6)} to {counted(len(refunds), 'investor')}.",
+            *left_out,
+            *warnings,
+        ],
         is_independent=True,
-        note="nothing sent: nobody is owed money now",
+        note=f"nothing sent: {' '.join(left_out) or 'nobody is owed money now'}",
     )
     return plan, freezes | refunds
 
@@ -339,11 +349,6 @@ async def _subscribers(platform: Platform, cluster_id: int) -> list[Address]:
     return await reader.subscribers(
         ClusterId(cluster_id), (await platform.client.scanned_head()).number
     )
-
-
-async def _freeze_first(platform: Platform, cluster_id: int, investor: Address) -> Step | None:
-    is_needed = refunds_lost_wallets(platform)
-    return await freeze_step(platform, cluster_id, investor) if is_needed else None
 
 
 def _refund_step(offering: Offering, cluster_id: int, investor: Address, usd6: int) -> Step:

@@ -7,9 +7,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from rackstream.chain import roles
-from rackstream.chain.followed_events import FollowedEvents
 from rackstream.chain.views import EARNED_SCALE, Block
-from rackstream.features.clusters.reader.blocks import MAX_CLUSTERS, BlockReader
+from rackstream.features.clusters.reader.blocks import BlockReader
 from rackstream.features.duties import recoveries
 from rackstream.features.duties.messages import passed_on
 from rackstream.features.duties.recoveries import Recovery, RecoveryStep
@@ -19,7 +18,6 @@ from rackstream.features.portfolios.account import AccountReader, AccountReading
 from rackstream.features.shares.contract import WHOLE, OrderKind
 from rackstream.features.trades.messages import share_count
 from rackstream.formatting import dollars
-from rackstream.kit.caches import cached
 from rackstream.types import Address, ClusterId
 
 _Holding = tuple[ClusterId, str]
@@ -147,11 +145,7 @@ class LostWalletReader:
     async def _holdings(
         self, reading: BlockReader, account: AccountReading
     ) -> dict[ClusterId, list[str]]:
-        found = [
-            *_investments(account),
-            *await self._other_claims(reading, account),
-            *await self._assigned_income(reading, account.owner),
-        ]
+        found = [*_investments(account), *await self._other_claims(reading, account)]
         if recovers_leases(self._platform):
             found += _leases(account)
         by_cluster = defaultdict(list)
@@ -178,30 +172,6 @@ class LostWalletReader:
             clusters = {loan.cluster_id for loan in book.parties.of(wallet)}
             found += [(cluster_id, "any deferred loan repayments") for cluster_id in clusters]
         return found
-
-    async def _assigned_income(self, reading: BlockReader, wallet: Address) -> list[_Holding]:
-        block = reading.block
-        # Only pledged shares can assign their income, and most platforms never allow a pledge.
-        if not (await self._notices.roles.members(block)).was_used(roles.ENCUMBRANCER_ROLE):
-            return []
-        found = []
-        count = await self._platform.registry.cluster_count(block=block.number)
-        for cluster in (await reading.by_id(range(1, count + 1))).values():
-            if cluster.share is None:
-                continue
-            share = await self._platform.share(cluster.id)
-            events = await (await self._assignments(cluster.id)).until(block.number)
-            owners = {event.fields["owner"] for event in events if event.fields["payee"] == wallet}
-            for owner in sorted(owners):
-                interest = await share.interest_state(owner, wallet, block=block.number)
-                if interest.units or interest.earned // EARNED_SCALE:
-                    found.append((cluster.id, f"income that {owner} assigned to it"))
-        return found
-
-    @cached(MAX_CLUSTERS)
-    async def _assignments(self, cluster_id: ClusterId) -> FollowedEvents:
-        share = await self._platform.share(cluster_id)
-        return FollowedEvents(share, ["IncomeAssigned"], self._platform.block_of("ClusterRegistry"))
 
     async def _not_recoverable(self, account: AccountReading) -> list[str]:
         block = account.block
@@ -231,6 +201,8 @@ def _investments(account: AccountReading) -> Iterator[_Holding]:
     for subscription in account.subscriptions:
         if subscription.is_outstanding:
             yield subscription.reading.cluster_id, "a subscription or its refund"
+    for income in account.assigned:
+        yield income.cluster_id, f"income that {income.holder} assigned to it"
     yield from _loan_holdings(account)
     for sale in account.sales:
         is_bidding = not sale.is_sold and account.has_bid_in(sale)

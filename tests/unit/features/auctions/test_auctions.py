@@ -8,6 +8,7 @@ import pytest
 from rackstream.features.auctions.tasks import AuctionTasks
 from rackstream.formatting import at_least, dollars, utc
 from tests.support.chain.lagging import omitting
+from tests.support.contracts.enforcement import recover_wallet
 from tests.support.contracts.raising import DAY
 from tests.support.contracts.scenario import USD
 from tests.support.contracts.system import instance
@@ -212,6 +213,16 @@ def test_auction__default_is_cured__expires_and_the_bid_is_withdrawn(
     assert "default is cured" in warnings
     assert f"$50,000.00 paid to {relayer}" in terminal.ok("auction withdraw 1", relayer)
     assert "no losing bid" in terminal.ok("auction withdraw 1", relayer)
+
+
+def test_withdraw__the_bidder_was_recovered__pays_its_new_wallet(
+    terminal, auctioned_cluster, recorded_scenario, relayer, holder, customer, transfer_agent
+):
+    recorded_scenario.give_usd(holder, 250_000 * USD)
+    terminal.ok("auction bid 1 --amount 250000", holder)
+    recover_wallet(recorded_scenario, relayer, customer, agent=transfer_agent)
+
+    assert f"$50,000.00 paid to {customer}" in terminal.ok("auction withdraw 1", customer)
 
 
 @pytest.mark.parametrize("is_sold", [True, False])

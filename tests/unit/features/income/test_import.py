@@ -80,6 +80,24 @@ def test_import__a_day_and_amount_with_and_without_a_reference__stops_until_it_i
     assert run_import(text, f"--new {reference}").paid_usd == 0
 
 
+@pytest.mark.parametrize("is_in_the_file", [False, True])
+def test_import__a_row_names_an_invoice_that_is_paid__stops_until_it_is_settled(
+    run_import, is_in_the_file
+):
+    header = "Date,Amount,Reference,Description\n"
+    invoice = "2026-01-01,90,INV-2,Rent\n"
+    run_import(header + invoice)
+    text = f"{header}{invoice * is_in_the_file}2026-02-01,90,007,Payment for INV-2\n"
+
+    paid, output = run_import(text)
+
+    assert paid == 0
+    assert "--not-income '7' if it is that money, or --new '7'" in output
+    assert "0 new" in run_import(text, "--not-income 7").output
+    assert run_import(text, "--new 7").paid_usd == 90
+    assert "0 new" in run_import(text).output
+
+
 def test_import__a_row_grows_twice__stops_and_is_topped_up_under_its_first_identity(run_import):
     morning, noon, evening = (f"2026-01-01,40,\n2026-01-02,{usd},\n" for usd in (131, 150, 170))
     run_import(morning)

@@ -35,7 +35,7 @@ def notices(terminal):
     return kinds
 
 
-def test_rent__another_offer_took_the_gpus__is_listed_later_and_warns(
+def test_rent__another_offer_took_the_gpus__is_listed_later_and_refused(
     terminal, record, posted, lease, operator, customer
 ):
     other = terminal.ok("lease offer 1 --gpus 8 --hours 10 --price 1", operator).split()[-1]
@@ -50,13 +50,11 @@ def test_rent__another_offer_took_the_gpus__is_listed_later_and_warns(
     assert sold_out["gpusLeft"] == 0
     assert "other leases" in sold_out["holdReason"]
 
-    terms = terminal.run(
-        f"lease rent {posted.short_id} --gpus 4 --hours 10 --again", customer
-    ).stderr
-    assert "Warning: the cluster has 0 free GPUs in these hours, not 4" in terms
-    assert f"free from {hour_text(free_from // 3_600)}" in terms
-    assert f"costs up to ${4 * 10 * 2.2 * 0.125:.2f}" in terms
-    assert "Your files are deleted" in terms
+    line = f"lease rent {posted.short_id} --gpus 4 --hours 10 --again"
+    refusal = terminal.refused(line, customer)
+    assert "the cluster has 0 free GPUs in these hours, not 4" in refusal
+    assert f"free from {hour_text(free_from // 3_600)}" in refusal
+    terminal.ok(f"{line} --start '{utc(free_from)[:16]}'", customer)
 
 
 def test_end__without_gpus__says_when_the_fee_is_waived(terminal, contract, lease, customer):

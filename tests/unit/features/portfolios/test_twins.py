@@ -167,8 +167,9 @@ def test_twins__one_is_recovered_cluster_by_cluster__have_the_same_figures(
     twins.ann = customer
     twins.earn(keeper)
     twins.compare(twins.statement)
-    assert "reported lost" in terminal.run(f"income claim --owner {lost} --dry-run", keeper).stderr
-    assert "reported lost" in terminal.run("loan claim 2 --dry-run", lost).stderr
+    for line in (f"income claim --owner {lost}", f"loan claim 2 --owner {lost}"):
+        assert "reported lost" in terminal.refused(line, keeper)
+        assert terminal.json(f"{line} --dry-run", lost)["steps"]
     assert "money-waiting" not in {notice.kind for notice in twins.platform.notices(lost)}
     assert {position.cluster_id for position in twins.platform.portfolio(lost).positions} == {2}
 

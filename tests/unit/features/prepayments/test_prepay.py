@@ -112,7 +112,7 @@ def test_import__line_for_next_year__suggests_a_command_that_pays_it(
         f"date,amount,reference,period start,period end\n"
         f"{date_in(days=0)},9000,{reference},{date_in(days=0)},{date_in(days=359)}\n"
     )
-    output = terminal.run(f"income import 1 {file} --dry-run", operator).stderr
+    output = terminal.refused(f"income import 1 {file}", operator)
 
     terminal.ok(re.search(r"`rackstream (income prepay .*)`", output)[1], operator)
 
@@ -120,16 +120,30 @@ def test_import__line_for_next_year__suggests_a_command_that_pays_it(
     assert system.stablecoin.balanceOf(system.prepayments) == 9_000 * USD
 
 
-def test_pay__terms__suggest_prepaying_only_beyond_a_month(terminal, customer):
-    def terms(options):
-        line = f"income pay 1 --dollars 900 --ref A --dry-run {options}"
-        return " ".join(terminal.json(line, customer)["terms"])
+def test_pay__a_month_ahead__is_planned(terminal, customer):
+    period = f"--first-day {date_in(days=0)} --last-day {date_in(days=30)}"
 
-    assert "as you typed it, becomes public" in terms("")
-    assert "prepay" not in terms(f"--first-day {date_in(days=0)} --last-day {date_in(days=30)}")
-    assert "prepay 1 --dollars 900.00" in terms(
-        f"--first-day {date_in(days=0)} --last-day {date_in(days=89)}"
-    )
+    assert terminal.json(f"income pay 1 --dollars 900 {period} --dry-run", customer)["steps"]
+
+
+def test_pay__a_reference_without_days__says_that_it_becomes_public(terminal, customer):
+    terms = terminal.json("income pay 1 --dollars 900 --ref A --dry-run", customer)["terms"]
+
+    assert "as you typed it, becomes public" in " ".join(terms)
+
+
+@pytest.mark.parametrize("first_day", [0, -30])
+def test_pay__an_advance__is_refused_with_the_command_that_prepays_it(
+    terminal, system, customer, first_day
+):
+    period = f"--first-day {date_in(days=first_day)} --last-day {date_in(days=89)}"
+    line = f"income pay 1 --dollars 900 --ref A {period}"
+
+    refusal = terminal.refused(line, customer)
+    terminal.ok(re.search(r"`rackstream (income prepay .*)`", refusal)[1], customer)
+
+    assert system.stablecoin.balanceOf(system.prepayments) == 900 * USD
+    assert "already paid" in terminal.ok(line, customer)
 
 
 def test_prepay__bad_input__is_refused_before_any_approval(terminal, system, customer, issuer):

@@ -43,8 +43,7 @@ def send_9000_usd(terminal, system, operator, tmp_path):
         if system.stablecoin.balanceOf(operator) == before:
             assert not result.exit_code or "--new" in result.stderr or "--again" in result.stderr
             return "stopped" if result.exit_code else "skipped"
-        warns = "may be paid twice" in result.stderr or "was already paid" in result.stderr
-        return "warned" if warns else "paid"
+        return "warned" if "may be paid twice" in result.stderr else "paid"
 
     return send_9000_usd
 
@@ -105,9 +104,21 @@ def test_wire__equal_instalments__stay_quiet_once_they_are_regular(
     assert outcomes == ["paid", second, "paid", "paid"]
 
 
-def test_import__same_file_for_a_second_cluster__warns(send_9000_usd):
+def test_import__same_file_for_a_second_cluster__stops_until_the_line_is_declared_new(
+    send_9000_usd, terminal, operator, tmp_path
+):
     assert send_9000_usd("import", reference="INV-7", cluster=1) == "paid"
-    assert send_9000_usd("import", reference="INV-7", cluster=2) == "warned"
+    assert send_9000_usd("import", reference="INV-7", cluster=2) == "stopped"
+
+    line = f"income import 2 {tmp_path / 'bank.csv'}"
+    assert "$9,000.00 paid to cluster 2" in terminal.ok(f"{line} --new INV-7", operator)
+    assert "1 paid before" in terminal.ok(line, operator)
+
+
+def test_import__another_invoice_of_that_amount_for_a_second_cluster__is_paid(send_9000_usd):
+    send_9000_usd("import", reference="INV-7", cluster=1)
+
+    assert send_9000_usd("import", reference="INV-8", cluster=2) == "paid"
 
 
 def test_wire__an_invoice_for_an_earlier_month__is_known_by_the_day_of_its_payment(send_9000_usd):

@@ -24,7 +24,8 @@ from rackstream.errors import (
 )
 from rackstream.features.income.messages import NOTHING_TO_CLAIM
 from rackstream.features.platform.messages import is_blacklisting
-from rackstream.features.shares.lost_payees import warn_if_lost
+from rackstream.features.shares.lost_payees import require_not_lost, require_safe_payee
+from rackstream.features.shares.reader import OpenOrderReader
 from rackstream.formatting import CENT, dollars, exact_dollars, price, short
 from rackstream.types import Address, ClusterId
 
@@ -119,12 +120,19 @@ async def plan_assigned_claims(
     payee: Address,
     shares: Mapping[ClusterId, ClusterShare],
 ) -> Plan:
-    """Plan to pay `payee` the income that `owner` has assigned to it."""
+    """Plan to pay `payee` the income that `owner` has assigned to it. Raises Conflict if the money
+    would go to a lost wallet."""
+    orders = OpenOrderReader(platform)
+    block = await platform.client.scanned_head()
+    lost = await orders.lost_wallets(block)
+    recoveries = await orders.recoveries(block)
     steps = []
     for cluster_id, share in shares.items():
         interest = await share.interest_state(owner, payee, block=NEXT_BLOCK)
         if usd6 := interest.earned // EARNED_SCALE:
-            text = _paid("pays", {cluster_id: usd6}, [payee])
+            recipient = recoveries.current(cluster_id, payee)
+            require_not_lost(sender, lost & {recipient})
+            text = _paid("pays", {cluster_id: usd6}, [recipient])
             steps.append(share.step("claimAssigned", owner, payee, text=text))
     return Plan(steps, is_independent=len(steps) > 1)
 
@@ -137,10 +145,10 @@ async def plan_proceeds_claim(
     usd6 = await capital.read("claimableCapitalUsd6", cluster_id, owner)
     if not usd6:
         return Plan(note=f"{owner} has no proceeds to claim from cluster {cluster_id}")
+    await require_safe_payee(platform, sender, cluster_id, owner)
     text = f"Pay out {price(usd6)} of cluster {cluster_id}’s proceeds for {owner}."
     skip_on = "CapitalProceeds_NothingToClaim"
-    plan = Plan.of(capital.step("claimCapital", cluster_id, owner, text=text, skip_on=skip_on))
-    return await warn_if_lost(platform, plan, cluster_id, owner)
+    return Plan.of(capital.step("claimCapital", cluster_id, owner, text=text, skip_on=skip_on))
 
 
 async def plan_payee(

@@ -9,7 +9,6 @@ from typing import Any
 
 import click
 
-from rackstream.countries import country_warnings
 from rackstream.features.shares.commands.investors import attestation_options, given_investor_id
 from rackstream.formatting import utc
 from rackstream.kit.cli.nouns import Noun
@@ -66,8 +65,6 @@ def approve(
 ) -> None:
     """Approve an application, which admits its wallet. A renewal needs no new investor id."""
     person = given_investor_id(investor_id, reference, salt)
-    for warning in country_warnings([options["country"]]):
-        click.echo(warning, err=True)
     names = "country", "investor_class", "days", "add_wallet", "reinstate"
     body = {name: options.pop(name) for name in names} | {
         "investor_id": person and f"0x{person.hex()}"
