@@ -9,7 +9,11 @@ from typing import Any
 
 import click
 
-from rackstream.features.shares.commands.investors import attestation_options, given_investor_id
+from rackstream.features.shares.commands.investors import (
+    allow_contract_option,
+    attestation_options,
+    given_investor_id,
+)
 from rackstream.formatting import utc
 from rackstream.kit.cli.nouns import Noun
 from rackstream.kit.cli.options import json_option, option_group
@@ -59,13 +63,14 @@ def view(code: str, **options: Any) -> None:
 @attestation_options(required=True)
 @click.option("--add-wallet", is_flag=True, help="Admit another wallet for an existing investor.")
 @click.option("--reinstate", is_flag=True, help="Allow an investor or wallet that was revoked.")
+@allow_contract_option
 @_service_options
 def approve(
     code: str, investor_id: str | None, reference: str | None, salt: str | None, **options: Any
 ) -> None:
     """Approve an application, which admits its wallet. A renewal needs no new investor id."""
     person = given_investor_id(investor_id, reference, salt)
-    names = "country", "investor_class", "days", "add_wallet", "reinstate"
+    names = "country", "investor_class", "days", "add_wallet", "reinstate", "allow_contract"
     body = {name: options.pop(name) for name in names} | {
         "investor_id": person and f"0x{person.hex()}"
     }
