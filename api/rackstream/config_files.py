@@ -17,13 +17,13 @@ from io import BufferedReader
 from pathlib import Path
 from typing import Any, Final, NoReturn, TypeVar
 
+from rackstream.decoding import UNDECODED, open_text
 from rackstream.errors import InvalidInput, Malformed, short_repr
 
 MAX_BYTES: Final = 10_000_000
 MAX_DEPTH: Final = 32
 
 _SHALLOW: Final = f"nested at most {MAX_DEPTH} levels deep"
-_SURROGATE: Final = re.compile("[\ud800-\udfff]")
 # Before Python 3.11.5, a group with `*+` matches wrongly unless it is atomic.
 _STRING_OR_COMMENT: Final = re.compile(
     r'"{3}(?>[^"\\]|\\.|"(?!""))*+"{0,5}|"(?>[^"\\\n]|\\.)*+"?'
@@ -95,10 +95,12 @@ def read_text(path: Path, max_bytes: int = MAX_BYTES) -> str:
     if len(content) > max_bytes:
         raise _malformed(path, f"at most {max_bytes:,} bytes")
     try:
-        text = content.decode(json.detect_encoding(content))
+        text = open_text(content).read()
     except UnicodeDecodeError as error:
-        line = content.count(b"\n", 0, error.start) + 1
-        raise _malformed(path, f"UTF-8, but line {line} is not: save it as UTF-8") from None
+        raise _malformed(path, f"valid {error.encoding}: save it as UTF-8") from None
+    if undecoded := UNDECODED.search(text):
+        line = text.count("\n", 0, undecoded.start()) + 1
+        raise _malformed(path, f"UTF-8, but line {line} is not: save it as UTF-8")
     if "\0" in text:
         raise _malformed(path, "text, but it has binary data: save it as plain text")
     return text.removeprefix("\ufeff").replace("\r\n", "\n").replace("\r", "\n")
@@ -115,7 +117,7 @@ def version_of(path: Path) -> tuple[int, ...] | None:
 def is_damaged_json(path: Path) -> bool:
     """Whether a file exists, but is not JSON, as when it is empty or cut short."""
     try:
-        json.loads(path.read_bytes())
+        json.load(open_text(path.read_bytes()))
     except (ValueError, RecursionError):
         return True
     except OSError:
@@ -241,7 +243,7 @@ def _is_too_deep(structure: str) -> bool:
 
 def _check_values(path: Path, value: object, depth: int) -> None:
     """Refuse parsed values that cannot be printed: lone surrogates, or too deep nesting."""
-    if isinstance(value, str) and not value.isascii() and _SURROGATE.search(value):
+    if isinstance(value, str) and not value.isascii() and UNDECODED.search(value):
         raise _malformed(path, "valid Unicode, but a \\u escape is half of a surrogate pair")
     if isinstance(value, dict | list):
         if depth == MAX_DEPTH:

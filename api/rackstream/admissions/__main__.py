@@ -13,6 +13,7 @@ from typing import Final
 from rackstream.admissions.app import create_app
 from rackstream.admissions.service import Admissions
 from rackstream.chain import deployments
+from rackstream.config_files import read_text
 from rackstream.errors import ConfigurationError
 from rackstream.service.web import request_log
 from rackstream.service.web.server import listen, serve
@@ -50,7 +51,7 @@ def _token(path: Path) -> str:
             path.parent.mkdir(parents=True, exist_ok=True)
             path.touch(mode=0o600)
             path.write_text(secrets.token_urlsafe(32))
-        token = path.read_text(errors="replace").strip()
+        token = read_text(path).strip()
     except OSError as error:
         raise ConfigurationError(f"{path} cannot be used: {error.strerror}") from error
     if len(token) < _MIN_TOKEN_LENGTH:

@@ -15,6 +15,8 @@ from typing import Final
 
 import click
 
+from rackstream.config_files import read_text
+from rackstream.errors import InvalidInput
 from rackstream.kit.cli.nouns import SHELL_VARIABLES
 
 FILE: Final = "rackstream.env"
@@ -31,10 +33,10 @@ def describe_environment() -> str:
 def adopt_environment(ctx: click.Context, folder: Path) -> None:
     """Load `rackstream.env` into the environment. Variables set by the user's shell win."""
     try:
-        words = shlex.split((folder / FILE).read_text(encoding="utf-8"), comments=True)
-    except FileNotFoundError:
-        return
-    except (OSError, ValueError) as error:
+        if not (folder / FILE).exists():
+            return
+        words = shlex.split(read_text(folder / FILE), comments=True)
+    except (OSError, InvalidInput, ValueError) as error:
         click.echo(f"warning: {folder / FILE} is not read: {error}", err=True)
         return
     set_by_shell = ctx.meta.get(SHELL_VARIABLES, set(os.environ))

@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
+from rackstream.decoding import UNDECODED
 from rackstream.errors import TableRefused
 from rackstream.tables.columns import Column, HeaderCells, Place
 from rackstream.tables.layout import Layout
@@ -16,6 +17,8 @@ HEADER_ROWS: Final = 50
 """The number of rows at the top of a file that are searched for the header."""
 
 SEPARATORS: Final = (",", ";", "\t", "|")
+
+SAVE_AS_UTF8: Final = 'save the file as "CSV UTF-8" or as .xlsx'
 
 _SHOWN_CHARS: Final = 60
 _SHOWN_NAMES: Final = 8
@@ -86,6 +89,9 @@ class Header:
         """Raise TableRefused if a required column is missing or occurs twice."""
         if not self.names:
             raise TableRefused("the file is empty", row=1)
+        units = (place.unit for places in self.places.values() for place in places)
+        for text in (*self.names, *units):
+            require_decoded(text, self.row)
         for column, places in self.places.items():
             if len(places) != 1 and (column.is_required or column.given is not None):
                 raise self._refusal(column, layout)
@@ -170,7 +176,14 @@ class Header:
 
 def shown(text: str, length: int = _SHOWN_CHARS) -> str:
     """Quote a text for an error message, and shorten it to `length` characters."""
-    return repr(text if len(text) <= length else f"{text[: length - 3]}...")
+    short = text if len(text) <= length else f"{text[: length - 3]}..."
+    return repr(UNDECODED.sub("\N{REPLACEMENT CHARACTER}", short))
+
+
+def require_decoded(text: str, row: int | None) -> None:
+    """Refuse a heading or a cell that has bytes of a code page."""
+    if not text.isascii() and UNDECODED.search(text):
+        raise TableRefused(f"{shown(text)} is not UTF-8: {SAVE_AS_UTF8}", row=row)
 
 
 def bad_cell(column: str, text: str, row: int, rule: str, limit: object = None) -> TableRefused:

@@ -2,11 +2,13 @@
 
 import pytest
 
+from rackstream.errors import TableRefused
 from rackstream.features.income.statement_file import read_statement
 from rackstream.features.income.statements.choices import Choices, Condition
 from rackstream.features.income.statements.comparison import compare
 from rackstream.features.income.statements.lines import Paid
 from rackstream.tables.layout import Layout
+from rackstream.tables.questions import TableUnclear
 
 USD = 10**6
 TODAY = 20_830
@@ -38,10 +40,10 @@ UNNAMED_DISPUTES = """date,amount,disputed amount,dispute status
 
 @pytest.fixture
 def read(tmp_path):
-    def read(text, where=None, only=None):
+    def read(text, where=None, only=None, layout=""):
         (tmp_path / "income.csv").write_text(text)
         choices = Choices(conditions=[Condition.parse(where)] if where else ())
-        layout = Layout.parse(f"only={only}" if only else "")
+        layout = Layout.parse(f"only={only}" if only else layout)
         lines, summary = read_statement(tmp_path / "income.csv", TODAY, layout, choices=choices)
         assert summary.total_usd6 == sum(line.usd6 for line in lines) + summary.left_out.total()
         return lines, summary
@@ -142,12 +144,9 @@ def test_read_statement__one_credit_note_for_two_clusters__deducts_only_the_kept
     ],
     ids=["a split invoice", "two invoices", "euros"],
 )
-def test_read_statement__a_filtered_refund_of_an_unknown_part__warns(read_part, text):
-    lines, summary = read_part(text, "cluster=A")
-
-    assert dollars(lines) == {"INV-1": 600}
-    (warning,) = summary.warnings
-    assert "refund of INV-1" in warning
+def test_read_statement__a_filtered_refund_of_an_unknown_part__asks(read_part, text):
+    with pytest.raises(TableUnclear, match="refund=2026-12-09 100"):
+        read_part(text, "cluster=A")
 
 
 def test_read_statement__refunds_dropped_by_name__are_not_deducted(read):
@@ -158,15 +157,47 @@ def test_read_statement__refunds_dropped_by_name__are_not_deducted(read):
 
 
 @pytest.mark.parametrize("kind", ["Debit", "ACH_DEBIT", "Outgoing transfer"])
-@pytest.mark.parametrize(
-    ("memo", "paid", "warnings"),
-    [("ACH RETURN ACME LABS", 3_300, 1), ("Refund of INV-72", 3_000, 0), ("POWER BILL", 3_300, 0)],
-)
-def test_read_statement__money_that_leaves__is_judged_by_its_memo(read, kind, memo, paid, warnings):
+@pytest.mark.parametrize(("memo", "paid"), [("Refund of INV-72", 3_000), ("POWER BILL", 3_300)])
+def test_read_statement__money_that_leaves__is_judged_by_its_memo(read, kind, memo, paid):
     lines, summary = read(BANK + f"12/20/2026,T-9,{memo},-300.00,{kind}\n")
 
     assert dollars(lines) == {"INV-72": paid}
-    assert len(summary.warnings) == warnings
+    assert summary.warnings == []
+
+
+@pytest.mark.parametrize("kind", ["Debit", "ACH_DEBIT", "Withdrawal", "Outgoing transfer"])
+@pytest.mark.parametrize(("memo", "usd"), [("ACH RETURN ACME LABS", 300), ("RETOUR 17", 3_300)])
+def test_read_statement__a_return_that_names_no_line__stops_until_it_is_assigned(
+    read, kind, memo, usd
+):
+    text = BANK + f"12/15/2026,INV-73,BOREALIS,6100.00,ACH_CREDIT\n12/20/2026,,{memo},-{usd},{kind}"
+
+    with pytest.raises(TableUnclear) as refusal:
+        read(text)
+    (question,) = refusal.value.questions
+    deducted, _ = read(text, layout=question.settings["INV-72"])
+    unrelated, _ = read(text, layout=question.settings["none"])
+
+    assert question.settings["INV-72"] in refusal.value.message
+    assert sum(dollars(deducted).values()) == 3_300 + 6_100 - usd
+    assert dollars(unrelated) == {"INV-72": 3_300, "INV-73": 6_100}
+
+
+def test_read_statement__a_filter_hides_a_return__still_asks(read_part):
+    with pytest.raises(TableUnclear, match="row 3"):
+        read_part(BANK + "12/20/2026,,ACH RETURN,-3300.00,ACH_DEBIT", "Type=ACH_CREDIT")
+
+
+def test_read_statement__a_return_assigned_to_no_line_of_the_file__is_refused(read):
+    with pytest.raises(TableRefused, match="row 3: it cannot be deducted from 'INV-7'"):
+        read(BANK + "12/20/2026,,ACH RETURN,-5,ACH_DEBIT", layout="refund=12/20/2026 5=INV-7")
+
+
+def test_read_statement__a_refund_of_a_charge_in_another_file__only_warns(read):
+    lines, summary = read(STRIPE.replace("refund,ch_2", "refund,ch_0"))
+
+    assert dollars(lines) == {"txn_1": 3_000 - 1_000, "txn_2": 2_000}
+    assert "of ch_0, which is not in this file" in summary.warnings[0]
 
 
 @pytest.mark.parametrize(

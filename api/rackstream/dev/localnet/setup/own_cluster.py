@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from rackstream.config_files import read_text
 from rackstream.dev.localnet import dev_accounts
 from rackstream.dev.localnet.cluster_setup import spec_of
 from rackstream.dev.localnet.dev_accounts import Account
@@ -47,7 +48,7 @@ class Sale:
 
 def find_sale(urls: Sequence[str], price: Price, key_file: Path | None) -> Sale:
     """Ask each server which models it serves. Raises the errors of `discover`."""
-    key = key_file.read_text().strip() if key_file else None
+    key = read_text(key_file).strip() if key_file else None
     servers = {server.url: server for server in (discover(url, key) for url in urls)}
     return Sale(list(servers.values()), price, key_file.resolve() if key_file else None)
 
