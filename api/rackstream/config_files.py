@@ -13,15 +13,18 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from difflib import get_close_matches
-from io import BufferedReader
+from gzip import GzipFile
+from io import BufferedReader, BytesIO, TextIOWrapper
 from pathlib import Path
 from typing import Any, Final, NoReturn, TypeVar
 
-from rackstream.decoding import UNDECODED, open_text
 from rackstream.errors import InvalidInput, Malformed, short_repr
 
 MAX_BYTES: Final = 10_000_000
 MAX_DEPTH: Final = 32
+
+UNDECODED: Final = re.compile("[\ud800-\udfff]")
+"""Matches the mark that stands for a byte which is not UTF-8."""
 
 _SHALLOW: Final = f"nested at most {MAX_DEPTH} levels deep"
 # Before Python 3.11.5, a group with `*+` matches wrongly unless it is atomic.
@@ -86,6 +89,17 @@ class Problems:
 
 def refuse(mistake: InvalidInput) -> NoReturn:
     raise mistake
+
+
+def open_text(content: bytes | BufferedReader | GzipFile) -> TextIOWrapper:
+    """Decode UTF-8, UTF-16 or UTF-32, and keep the line endings. All readers use this function.
+
+    Nothing in a file names its code page, so other bytes are only marked. A reader must refuse an
+    `UNDECODED` text that it uses. Reading damaged UTF-16 or UTF-32 raises UnicodeDecodeError.
+    """
+    stream = BufferedReader(BytesIO(content)) if isinstance(content, bytes) else content
+    encoding = json.detect_encoding(stream.peek(4)[:4])
+    return TextIOWrapper(stream, encoding, errors="surrogateescape", newline="")
 
 
 def read_text(path: Path, max_bytes: int = MAX_BYTES) -> str:

@@ -37,7 +37,8 @@ _TEXTS: Final = (
     "(first|last|full|middle|given|family|sur|legal|entity|account|source|target|level|user) ?name"
     "|name|from|to|e ?mail|(billing|mailing|street) address|address|(tele)?phone( number)?|mobile"
     "|street|city|zip( code)?|post(al)? ?code|province|time ?zone|(transaction )?description|memo"
-    "|text|details|narrative|due ?date|gpu (model|type)|(marital|employment) status|newsletter|language"
+    "|text|details|narrative|due ?date|gpu (model|type)|(marital|employment) status"
+    "|newsletter|language"
     "|(date of )?birth( ?date)?|dob|beschreibung|verwendungszweck|vorname|nachname|nom|prénom"
     "|nationality|citizenship|country( code| of residence)?|region|data ?cent(er|re)|location|iban"
 )

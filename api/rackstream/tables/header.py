@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from rackstream.decoding import UNDECODED
+from rackstream.config_files import UNDECODED
 from rackstream.errors import TableRefused
 from rackstream.tables.columns import Column, HeaderCells, Place
 from rackstream.tables.layout import Layout
