@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 from rackstream.chain import roles
 from rackstream.chain.contracts import DecodedEvent
 from rackstream.chain.contracts.prepayments import read_prepaid, release_steps
+from rackstream.chain.leases.book import GpuLease, LeaseReader
 from rackstream.chain.plan import Plan, Step
 from rackstream.chain.platform import Platform
 from rackstream.chain.sending.plans import send_plan
@@ -37,7 +38,7 @@ from rackstream.features.shortcuts.fast_forward import (
 from rackstream.features.shortcuts.hours import AGENT, GpuHour
 from rackstream.features.shortcuts.role_play import known_signer
 from rackstream.kit.local_node import give_gas
-from rackstream.types import EPOCH_SECONDS
+from rackstream.types import EPOCH_SECONDS, ClusterId, Epoch
 
 REPORT_EVENTS: Final = ("FiguresFinal", "FiguresPosted")
 
@@ -76,6 +77,7 @@ class Business:
     loans: Sequence[Facility]
     payer: KeySigner
     prepayments: Sequence[Prepayment]
+    leases: Sequence[GpuLease]
 
     @classmethod
     async def open(
@@ -96,26 +98,37 @@ class Business:
             loans=[Facility(platform.client, tranche.address) for tranche in tranches],
             payer=next(filter(None, map(known_signer, payers))),
             prepayments=(await read_prepaid(platform, cluster_id)).open,
+            leases=(await LeaseReader(platform).book()).leases_in(ClusterId(cluster_id)),
         )
 
     def epochs(self, day: int) -> range:
         first = self.start + day * HOURS_A_BLOCK
         return range(first, first + HOURS_A_BLOCK)
 
+    def leased_gpus(self, epoch: int) -> int:
+        return sum(lease.gpus for lease in self.leases if lease.covers(Epoch(epoch)))
+
     @cached_property
-    def _busy_seconds(self) -> list[int]:
+    def _sold_seconds(self) -> list[int]:
+        """Each day's busy time, as far as it fits on the GPUs that are not leased."""
         return [
             sum(
-                hour.busy_gpu_seconds
-                for hour in self.cluster.metrics(self.epochs(day), planned.hours).values()
+                min(hour.busy_gpu_seconds, self._free_seconds_down(epoch, hour))
+                for epoch, hour in self.cluster.metrics(self.epochs(day), planned.hours).items()
             )
             for day, planned in enumerate(self.plan)
         ]
 
+    def _free_seconds_down(self, epoch: int, hour: ClusterFigures) -> int:
+        if not (leased := self.leased_gpus(epoch)):
+            return hour.available_gpu_seconds
+        gpus = self.cluster.spec_at(epoch).gpu_count
+        return hour.available_gpu_seconds * max(gpus - leased, 0) // gpus
+
     @cached_property
     def incomes_usd6(self) -> list[int]:
-        """Each day's revenue. The rent of its busy time is rounded down."""
-        days = zip(self.plan, self._busy_seconds, strict=True)
+        """Each day's revenue. The rent of its sold time is rounded down."""
+        days = zip(self.plan, self._sold_seconds, strict=True)
         return [
             seconds * planned.rent_usd6 // EPOCH_SECONDS + planned.revenue_usd6
             for planned, seconds in days
@@ -159,7 +172,7 @@ class Business:
             date = (first + HOURS_A_BLOCK // 2) // HOURS_A_BLOCK
             kind = IncomeKind.INFERENCE
             reference = pack_line_id(line_id(f"simulated from {first}"), range(date, date + 1))
-            note = inference.note_down(self._busy_seconds[day])
+            note = inference.note_down(self._sold_seconds[day])
         arguments = self.cluster.id, self.incomes_usd6[day], int(kind), reference
         return with_note(
             self.platform.waterfall.step("receiveIncome", *arguments, text="Pay."), note

@@ -47,7 +47,7 @@ async def _create(
     deal = draft.deal
     assert deal is not None
     await require_fast_forward(platform, "simulate an offering")
-    cluster = draft.cluster(hours.AGENT)
+    cluster = await draft.cluster_on(platform, hours.AGENT)
     if (size := len(cluster.name.encode())) > _MAX_NAME_BYTES:
         raise Oversized("bytes in the name", size, _MAX_NAME_BYTES)
     if cluster.gpus is None:

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from typing import Final
+from typing import Any, Final
 
 from rackstream.chain.contracts import At, Contract
+from rackstream.chain.contracts.symbols import read_symbols
 from rackstream.chain.deployments import OFFERING
 from rackstream.chain.platform import Platform
 from rackstream.domain.telemetry.epochs import epoch_end
@@ -29,6 +30,18 @@ async def find_registered(platform: Platform, cluster: ClusterFile, issuer: Addr
         fields = event.fields
         if (fields["issuer"], fields["authorisedShares"], list(fields["spec"])) == wanted:
             return int(fields["clusterId"])
+    return None
+
+
+async def registered_spec(platform: Platform, symbol: str) -> dict[str, Any] | None:
+    """Read the specification with which the cluster of this symbol was registered, by field."""
+    ids = (await read_symbols(platform.registry)).get(symbol.casefold())
+    if ids:
+        async for event in platform.registry.newest_first(
+            ["ClusterRegistered"], from_block=platform.block_of("ClusterRegistry")
+        ):
+            if event.fields["clusterId"] in ids:
+                return dict(zip(SPEC_FIELDS, event.fields["spec"], strict=True))
     return None
 
 
