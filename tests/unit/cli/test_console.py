@@ -6,6 +6,7 @@ import io
 import json
 import re
 from collections.abc import Callable
+from contextlib import nullcontext
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from decimal import Decimal
@@ -20,6 +21,7 @@ from rich.text import Text
 from rackstream.chain.contracts import ClusterShare
 from rackstream.chain.views import ProceedsKind
 from rackstream.console.investor_verbs import InvestorConsole
+from rackstream.console.one_line_errors import VerbFailed
 from rackstream.features.clusters.plans import retire
 from rackstream.features.clusters.reader.blocks import BlockReader
 from rackstream.features.income.plans.claims import plan_proceeds_claim
@@ -99,10 +101,11 @@ Shown = Callable[..., str]
 def printed_by(market: Market) -> Shown:
     """Runs a verb and returns what it printed, without the frame."""
 
-    def run(verb: str, *arguments: object, **options: object) -> str:
+    def run(verb: str, *arguments: object, fails: bool = False, **options: object) -> str:
         output = io.StringIO()
         console = Console(file=output, width=200, color_system=None)
-        InvestorConsole(market.record.directory, console).verbs()[verb](*arguments, **options)
+        with pytest.raises(VerbFailed) if fails else nullcontext():
+            InvestorConsole(market.record.directory, console).verbs()[verb](*arguments, **options)
         return output.getvalue()
 
     return run
@@ -170,7 +173,9 @@ def test_cluster__proposed_one__has_no_share_yet(printed_by):
 
 @pytest.mark.parametrize("verb", ["cluster", "uptime"])
 def test_verb__unknown_cluster__says_how_to_list_them(printed_by, verb):
-    assert printed_by(verb, 9) == "cluster 9 is not known: clusters() lists all clusters\n"
+    assert (
+        printed_by(verb, 9, fails=True) == "cluster 9 is not known: clusters() lists all clusters\n"
+    )
 
 
 def test_portfolio__holder__sees_shares_and_income(printed_by, market, holder):
@@ -232,7 +237,7 @@ def test_portfolio__stranger__holds_nothing(printed_by, attacker):
     ],
 )
 def test_portfolio__nobody_known__says_what_to_give(printed_by, who, words):
-    assert words in printed_by("portfolio", who)
+    assert words in printed_by("portfolio", who, fails=True)
 
 
 def test_claim__holder__is_paid_and_can_see_it(printed_by, market, holder):
@@ -279,8 +284,10 @@ def test_statement__income_and_capital__are_those_that_were_claimed(
 
 
 def test_statement__wrong_zone_or_file__says_what_is_expected(printed_by, holder):
-    assert "a time zone such as Europe/Berlin" in printed_by("statement", holder, 2026, "Berlin")
-    assert "ends in .xlsx" in printed_by("statement", holder, 2026, file="mine.pdf")
+    assert "a time zone such as Europe/Berlin" in printed_by(
+        "statement", holder, 2026, "Berlin", fails=True
+    )
+    assert "ends in .xlsx" in printed_by("statement", holder, 2026, file="mine.pdf", fails=True)
 
 
 def test_claim__for_somebody_else__goes_to_their_payee(
@@ -304,7 +311,7 @@ def test_claim__address_without_a_key_off_the_local_chain__asks_for_a_sender(
 ):
     monkeypatch.setattr("rackstream.console.wallets.LOCAL_CHAIN_ID", 1)
 
-    text = printed_by("claim", "0x00000000000000000000000000000000000000aa")
+    text = printed_by("claim", "0x00000000000000000000000000000000000000aa", fails=True)
 
     assert "name another account to send the transaction" in text
 
@@ -443,7 +450,7 @@ def test_inference__nothing_collected__says_so(printed_by):
 
 
 def test_inference__unknown_cluster__says_so(printed_by):
-    assert "cluster 9 is not known" in printed_by("inference", 9)
+    assert "cluster 9 is not known" in printed_by("inference", 9, fails=True)
 
 
 def test_use__an_alias__is_the_account_of_later_verbs(market, holder):
@@ -459,7 +466,7 @@ def test_use__an_alias__is_the_account_of_later_verbs(market, holder):
 
 
 def test_use__unknown_alias__says_who_you_still_are(printed_by):
-    assert printed_by("use", "TEST:1").endswith("You are still TEST::0.\n")
+    assert printed_by("use", "TEST:1", fails=True).endswith("You are still TEST::0.\n")
 
 
 @pytest.mark.parametrize(
@@ -504,7 +511,8 @@ def test_verb__nothing_deployed__says_what_to_do(tmp_path):
     output = io.StringIO()
     console = Console(file=output, width=200, color_system=None)
 
-    InvestorConsole(tmp_path, console).verbs()["clusters"]()
+    with pytest.raises(VerbFailed):
+        InvestorConsole(tmp_path, console).verbs()["clusters"]()
 
     assert "not deployed on chain 31337" in output.getvalue()
     assert "`rackstream platform deploy" in " ".join(output.getvalue().split())

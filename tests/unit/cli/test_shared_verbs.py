@@ -12,6 +12,7 @@ from rich.console import Console
 from rackstream import PlatformClient
 from rackstream.console.declarations import VERBS
 from rackstream.console.investor_verbs import InvestorConsole
+from rackstream.console.one_line_errors import VerbFailed
 
 ADDRESS = "0x70997970C51812dc3A010C7d01b50e0d17dc79C8"  # TEST::1
 DOCS = Path(__file__).resolve().parents[3] / "docs"
@@ -89,7 +90,8 @@ def test_verb__the_consoles_own_positions__become_keywords(library_call, name, a
 
 
 def test_order__two_signers__is_refused(verbs, output):
-    verbs["buy"](1, 5, "TEST::1", sender="TEST::2")
+    with pytest.raises(VerbFailed):
+        verbs["buy"](1, 5, "TEST::1", sender="TEST::2")
 
     assert "sender repeats an earlier argument" in output.getvalue()
 

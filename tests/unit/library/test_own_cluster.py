@@ -52,6 +52,18 @@ def test_create_cluster__planned_sent_and_repeated__shows_all_terms_and_acts_onc
         platform.create_cluster(**RACK | {"gpus": 9})
 
 
+def test_create_cluster__repeated_after_the_default_costs_rose__keeps_the_clusters_costs(platform):
+    costs_of_0_14 = {"pue": 1.3, "contractedRate": "$0.20/GPU-hour"}
+    platform.create_cluster(**RACK, spec=costs_of_0_14).send()
+
+    assert platform.create_cluster(**RACK).transactions == []
+    with pytest.raises(Conflict, match="other terms"):
+        platform.create_cluster(**RACK, spec={"pue": 1.5})
+    assert "PUE of 1.95, and $0.32" in " ".join(
+        platform.create_cluster(**RACK | {"symbol": "NEW"}).terms
+    )
+
+
 def test_create_cluster__more_holders_than_fit_into_a_transaction__issues_to_all(platform):
     holders = dict.fromkeys(crowd_of(101), 2)
 

@@ -5,12 +5,14 @@ from __future__ import annotations
 import io
 import re
 from collections.abc import Callable
+from contextlib import nullcontext
 
 import pytest
 from ape.api import AccountAPI
 from rich.console import Console
 
 from rackstream.console.investor_verbs import InvestorConsole
+from rackstream.console.one_line_errors import VerbFailed
 from rackstream.formatting import utc
 from tests.support.contracts.enforcement import (
     ALL,
@@ -41,10 +43,11 @@ def holdings(recorded_scenario, share, admin, holder, other_holder, keeper, rela
 def printed_by(record: Record, recorded_scenario: Scenario) -> Shown:
     """Runs a verb and returns what it printed after its last transaction."""
 
-    def run(verb: str, *arguments: object, **options: object) -> str:
+    def run(verb: str, *arguments: object, fails: bool = False, **options: object) -> str:
         output = io.StringIO()
         console = Console(file=output, width=300, color_system=None)
-        InvestorConsole(record.directory, console).verbs()[verb](*arguments, **options)
+        with pytest.raises(VerbFailed) if fails else nullcontext():
+            InvestorConsole(record.directory, console).verbs()[verb](*arguments, **options)
         return re.split(r"Transaction 0x\w+", output.getvalue())[-1].strip()
 
     return run
@@ -80,9 +83,11 @@ def test_pledges__encumbered_assigned_and_released__are_shown(
 
     # Unclear amounts are refused.
     assert "amount is 'many', expected" in printed_by(
-        "release", 1, holder, amount="many", who=taker
+        "release", 1, holder, amount="many", who=taker, fails=True
     )
-    assert "expected 2.75 or 2750" in printed_by("release", 1, holder, amount="2,750", who=taker)
+    assert "expected 2.75 or 2750" in printed_by(
+        "release", 1, holder, amount="2,750", who=taker, fails=True
+    )
 
     # The taker releases one share, and then the rest.
     assert (
@@ -97,7 +102,7 @@ def test_encumber__at_a_terminal__asks_unless_told_yes(printed_by, holder, keepe
     monkeypatch.setattr("rackstream.console.verb_console.is_at_terminal", lambda: True)
     monkeypatch.setattr("sys.stdin", io.StringIO("n\n"))
 
-    assert printed_by("encumber", 1, keeper, amount=1, who=holder).endswith(
+    assert printed_by("encumber", 1, keeper, amount=1, who=holder, fails=True).endswith(
         "Nothing more was sent."
     )
     assert "has pledged no shares" in printed_by("pledges", holder)
@@ -111,7 +116,7 @@ def test_encumber__until_a_date__is_shown_with_it(printed_by, holder, keeper):
 
     assert "2199-03-31 12:00 UTC  the owner" in printed_by("pledges", holder)
     assert "expected a date in UTC" in printed_by(
-        "encumber", 1, keeper, amount=1, who=holder, until="tomorrow"
+        "encumber", 1, keeper, amount=1, who=holder, until="tomorrow", fails=True
     )
 
 
@@ -126,11 +131,11 @@ def test_encumber__until_a_date__is_shown_with_it(printed_by, holder, keeper):
 def test_encumber__taker_is_not_approved_or_no_address__prints_the_reason(
     printed_by, holder, taker, words
 ):
-    assert words in printed_by("encumber", 1, taker, amount=1, who=holder)
+    assert words in printed_by("encumber", 1, taker, amount=1, who=holder, fails=True)
 
 
 def test_release__nothing_is_pledged__prints_that(printed_by, holder, attacker):
-    output = printed_by("release", 1, holder, who=attacker)
+    output = printed_by("release", 1, holder, who=attacker, fails=True)
 
     assert output == f"{holder.address} has pledged no shares to {attacker.address}"
 
@@ -139,7 +144,7 @@ def test_encumber__address_that_ape_has_no_key_of__cannot_sign(printed_by, keepe
     stranger = "0x00000000000000000000000000000000000000AA"
 
     assert f"ape has no account {stranger}" in printed_by(
-        "encumber", 1, keeper, amount=1, who=stranger
+        "encumber", 1, keeper, amount=1, who=stranger, fails=True
     )
 
 
@@ -157,7 +162,9 @@ def test_why_not__possible_and_impossible_transfers__explains_each(
     assert "not" in printed_by("why_not", 1, holder, attacker, amount=1)
     printed_by("encumber", 1, keeper, amount=200, who=holder)
     assert "200" in printed_by("why_not", 1, holder, other_holder, amount=101)
-    assert "cluster 9 is not known" in printed_by("why_not", 9, holder, other_holder, amount=1)
+    assert "cluster 9 is not known" in printed_by(
+        "why_not", 9, holder, other_holder, amount=1, fails=True
+    )
 
 
 # -- orders ------------------------------------------------------------------------------------
@@ -181,10 +188,12 @@ def test_freeze__some_shares_or_all__says_until_when(
 def test_freeze__reference_too_long_or_role_missing__prints_the_reason(
     printed_by, holder, transfer_agent, attacker
 ):
-    assert "up to 32 bytes" in printed_by("freeze", 1, holder, "x" * 33, who=transfer_agent)
-    output = printed_by("freeze", 1, holder, "case 7", who=attacker)
+    assert "up to 32 bytes" in printed_by(
+        "freeze", 1, holder, "x" * 33, who=transfer_agent, fails=True
+    )
+    output = printed_by("freeze", 1, holder, "case 7", who=attacker, fails=True)
     assert re.search(f"transfer agent.*, which {attacker.address} does not have", output)
-    assert printed_by("freeze", 1, holder, "case 7").startswith("This needs the role")
+    assert printed_by("freeze", 1, holder, "case 7", fails=True).startswith("This needs the role")
 
 
 def test_recover__confirmed_and_executed__prints_the_status_at_every_step(
@@ -204,7 +213,7 @@ def test_recover__confirmed_and_executed__prints_the_status_at_every_step(
     confirmed = f"{line}confirmed, {window}"
     assert printed_by("confirm", 1, who=trustee) == confirmed
     assert printed_by("orders") == confirmed
-    refused = printed_by("execute", 1, who=attacker)
+    refused = printed_by("execute", 1, who=attacker, fails=True)
     assert refused == f"The order cannot be executed until {utc(at)}."
     travel_to(at + DAY)
     assert printed_by("execute", 1, who=new_wallet) == f"{line}executed"
@@ -215,4 +224,4 @@ def test_recover__confirmed_and_executed__prints_the_status_at_every_step(
 
 @pytest.mark.parametrize("verb", ["confirm", "execute"])
 def test_order__never_proposed__prints_an_error(printed_by, trustee, verb):
-    assert "There is no order 7" in printed_by(verb, 7, who=trustee)
+    assert "There is no order 7" in printed_by(verb, 7, who=trustee, fails=True)
