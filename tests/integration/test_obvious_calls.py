@@ -12,7 +12,7 @@ import json
 import pickle
 import pkgutil
 import typing
-from contextlib import redirect_stderr, redirect_stdout
+from contextlib import redirect_stderr, redirect_stdout, suppress
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -29,6 +29,7 @@ import rackstream
 from rackstream import library
 from rackstream.cli.root import rackstream as root
 from rackstream.console.investor_verbs import InvestorConsole
+from rackstream.console.one_line_errors import VerbFailed
 from rackstream.console.results import result_of
 from rackstream.errors import InvalidInput
 from rackstream.kit.cli.nouns import Verb
@@ -118,7 +119,8 @@ def test_console__unusual_arguments__answers_without_a_traceback(stored, platfor
         for name in verbs.keys() - {"help", *methods_of(rackstream.PlatformClient)}:
             for arguments in odd_calls(verbs[name], cluster):
                 printed = output.tell()
-                verbs[name](**arguments)
+                with suppress(VerbFailed):
+                    verbs[name](**arguments)
                 assert output.tell() > printed, (name, arguments)
 
 
