@@ -13,7 +13,8 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from difflib import get_close_matches
-from io import BufferedReader
+from gzip import GzipFile
+from io import BufferedReader, BytesIO, TextIOWrapper
 from pathlib import Path
 from typing import Any, Final, NoReturn, TypeVar
 
@@ -22,8 +23,10 @@ from rackstream.errors import InvalidInput, Malformed, short_repr
 MAX_BYTES: Final = 10_000_000
 MAX_DEPTH: Final = 32
 
+UNDECODED: Final = re.compile("[\ud800-\udfff]")
+"""Matches the mark that stands for a byte which is not UTF-8."""
+
 _SHALLOW: Final = f"nested at most {MAX_DEPTH} levels deep"
-_SURROGATE: Final = re.compile("[\ud800-\udfff]")
 # Before Python 3.11.5, a group with `*+` matches wrongly unless it is atomic.
 _STRING_OR_COMMENT: Final = re.compile(
     r'"{3}(?>[^"\\]|\\.|"(?!""))*+"{0,5}|"(?>[^"\\\n]|\\.)*+"?'
@@ -88,6 +91,17 @@ def refuse(mistake: InvalidInput) -> NoReturn:
     raise mistake
 
 
+def open_text(content: bytes | BufferedReader | GzipFile) -> TextIOWrapper:
+    """Decode UTF-8, UTF-16 or UTF-32, and keep the line endings. All readers use this function.
+
+    Nothing in a file names its code page, so other bytes are only marked. A reader must refuse an
+    `UNDECODED` text that it uses. Reading damaged UTF-16 or UTF-32 raises UnicodeDecodeError.
+    """
+    stream = BufferedReader(BytesIO(content)) if isinstance(content, bytes) else content
+    encoding = json.detect_encoding(stream.peek(4)[:4])
+    return TextIOWrapper(stream, encoding, errors="surrogateescape", newline="")
+
+
 def read_text(path: Path, max_bytes: int = MAX_BYTES) -> str:
     """Read a UTF-8, UTF-16 or UTF-32 file, and normalise its line endings. Raises Malformed."""
     with _opened(path) as file:
@@ -95,10 +109,12 @@ def read_text(path: Path, max_bytes: int = MAX_BYTES) -> str:
     if len(content) > max_bytes:
         raise _malformed(path, f"at most {max_bytes:,} bytes")
     try:
-        text = content.decode(json.detect_encoding(content))
+        text = open_text(content).read()
     except UnicodeDecodeError as error:
-        line = content.count(b"\n", 0, error.start) + 1
-        raise _malformed(path, f"UTF-8, but line {line} is not: save it as UTF-8") from None
+        raise _malformed(path, f"valid {error.encoding}: save it as UTF-8") from None
+    if undecoded := UNDECODED.search(text):
+        line = text.count("\n", 0, undecoded.start()) + 1
+        raise _malformed(path, f"UTF-8, but line {line} is not: save it as UTF-8")
     if "\0" in text:
         raise _malformed(path, "text, but it has binary data: save it as plain text")
     return text.removeprefix("\ufeff").replace("\r\n", "\n").replace("\r", "\n")
@@ -115,7 +131,7 @@ def version_of(path: Path) -> tuple[int, ...] | None:
 def is_damaged_json(path: Path) -> bool:
     """Whether a file exists, but is not JSON, as when it is empty or cut short."""
     try:
-        json.loads(path.read_bytes())
+        json.load(open_text(path.read_bytes()))
     except (ValueError, RecursionError):
         return True
     except OSError:
@@ -241,7 +257,7 @@ def _is_too_deep(structure: str) -> bool:
 
 def _check_values(path: Path, value: object, depth: int) -> None:
     """Refuse parsed values that cannot be printed: lone surrogates, or too deep nesting."""
-    if isinstance(value, str) and not value.isascii() and _SURROGATE.search(value):
+    if isinstance(value, str) and not value.isascii() and UNDECODED.search(value):
         raise _malformed(path, "valid Unicode, but a \\u escape is half of a surrogate pair")
     if isinstance(value, dict | list):
         if depth == MAX_DEPTH:
