@@ -18,6 +18,7 @@ BREAKS = {
         r"cluster (list|view) --json: has (yieldBps|incomeUsd6|seconds|supply|until)$": "`yieldBps`"
     },
     "rest": {r"\.yieldBps$": "`yieldBps`"},
+    "environment": {r"LOCK_ABOVE_USD6 is 0 by default": "LOCK_ABOVE_USD6=0"},
     "contracts": {r"IdentityRegistry.*blockWallet": "`blockWallet`"},
 }
 """For each interface: patterns of what `broken` reports, with words of their upgrade steps."""

@@ -245,6 +245,8 @@ def _print_balance(balance: Balance) -> int:
             f"The key has spent {exact_dollars(balance.key_spent_usd6)} of its limit of"
             f" {exact_dollars(balance.key_limit_usd6)}, and expires at {utc(balance.expires_at)}."
         )
+    if balance.lock_note:
+        print(balance.lock_note)
     cause = f": {balance.refusal}" if balance.refusal else ""
     print(f"The key can pay {exact_dollars(balance.available_usd6)} now{cause}.")
     return 0

@@ -51,9 +51,10 @@ from rackstream.errors import (
     GatewayUnavailable,
     Malformed,
     OutOfRange,
+    SpendLimitReached,
     reason_of,
 )
-from rackstream.formatting import price
+from rackstream.formatting import price, utc
 from rackstream.limited_http import AsyncLimitedClient, LimitedClient
 from rackstream.proxies import proxy_url_for
 
@@ -73,6 +74,8 @@ class Balance:
         spent_usd6: The amount spent by all users of the key since this client's first request.
         payer_usd6: The payer's balance.
         key_spent_usd6, key_limit_usd6, expires_at: The key's total spending, limit and expiry.
+        locked_usd6, locked_until: The part of the balance that the gateway has locked for this key,
+            and the Unix time at which the lock ends.
         refusal: The reason why the key cannot pay; None if it can pay.
     """
 
@@ -82,7 +85,19 @@ class Balance:
     key_spent_usd6: int = field(default=0, compare=False)
     key_limit_usd6: int = field(default=0, compare=False)
     expires_at: int = field(default=0, compare=False)
+    locked_usd6: int = field(default=0, compare=False)
+    locked_until: int = field(default=0, compare=False)
     refusal: str | None = field(default=None, compare=False)
+
+    @property
+    def lock_note(self) -> str:
+        """A sentence on the locked money; empty if there is none."""
+        if not self.locked_usd6:
+            return ""
+        return (
+            f"The gateway has locked {price(self.locked_usd6)} for this key until"
+            f" {utc(self.locked_until)}. What you do not spend stays yours."
+        )
 
 
 class Client:
@@ -94,6 +109,7 @@ class Client:
         limit_usd: The most that this client may spend, in dollars; a text, an integer or a Decimal.
         model: By default, the first chat model that the gateway lists.
         timeout_s: The time to wait for an answer, in seconds.
+        counts_earlier: Whether the key's earlier spending at this gateway counts towards the limit.
 
     Raises:
         BadApiKey: The key is invalid, or is the payer's own key, which has no spending limit.
@@ -108,6 +124,7 @@ class Client:
         limit_usd: str | int | Decimal,
         model: str | None = None,
         timeout_s: float = DEFAULT_TIMEOUT_S,
+        counts_earlier: bool = False,
     ) -> None:
         self.url = _base_url(url)
         self.limit_usd6 = parse_millionths(limit_usd, "limit_usd")
@@ -123,6 +140,7 @@ class Client:
                 " key from a session key with a spending limit"
             )
         self._model = model
+        self._counts_earlier = counts_earlier
         self._timeout_s = timeout_s
         self._connections = httpx.HTTPTransport(proxy=proxy_url_for(self.url))
         self._opening = threading.Lock()
@@ -185,6 +203,8 @@ class Client:
             key_spent_usd6=state.spent_usd6,
             key_limit_usd6=state.limit_usd6,
             expires_at=state.expires_at,
+            locked_usd6=parse_uint(found.get("lockedUsd6", 0), "lockedUsd6"),
+            locked_until=parse_uint(found.get("lockedUntil", 0), "lockedUntil"),
             refusal=found.get("refusal"),
         )
 
@@ -257,11 +277,14 @@ class Client:
             raise BadApiKey(
                 f"the API key cannot pay {self._host}: {found.get('refusal') or causes}"
             )
+        left_usd6 = self.limit_usd6 - (state.spent_usd6 if self._counts_earlier else 0)
+        if left_usd6 <= 0:
+            raise SpendLimitReached(state.spent_usd6, self.limit_usd6)
         channel = VoucherChannel(
             offered_terms(self._http(), self._model),
             self._key.signer,
             self._key.payer,
-            limit_usd6=self.limit_usd6,
+            limit_usd6=left_usd6,
         )
         channel.open(state)
         self._spent_before_usd6 = state.spent_usd6

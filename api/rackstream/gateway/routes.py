@@ -360,6 +360,7 @@ def _channel_json(gateway: Gateway, channel: Channel) -> dict[str, Any]:
         "roomUsd6": str(room),
         "balanceUsd6": str(max(channel.payer.unspent_usd6(), 0)),
         "refusal": refusal,
+        "keepsLimits": True,
     }
 
 
@@ -369,7 +370,8 @@ operations.get("/livez", summary="Liveness")(get_livez)
 @operations.get("/readyz", summary="Readiness", responses={503: {}})
 async def get_readyz(request: Request) -> Response:
     """Returns 200 if the gateway is ready, otherwise 503 with the reasons. It needs a working
-    database, chain and disk, ETH for gas, a live cluster, and a model server that answers."""
+    database, chain and disk, ETH for gas, a live cluster, a valid quote, and a model server that
+    answers."""
     gateway: Gateway = request.app.state.gateway
     failures = await gateway.failures()
     return JSONResponse(

@@ -34,7 +34,6 @@ from rackstream.features.platform.rollout import ROLES
 from rackstream.fleet.model_servers import ModelServer, discover
 from rackstream.formatting import coins, counted, price
 from rackstream.hosting import config, gas, hardware
-from rackstream.hosting.checks.risks import NO_LOCKS
 from rackstream.hosting.config import NODE_ACCOUNT, OWN_PLATFORM, SERVICES
 from rackstream.hosting.gpus import posted_readings
 from rackstream.hosting.gpus.gpu_changes import node_steps
@@ -192,8 +191,6 @@ async def create(path: Path, answers: Answers, say: Callable[[str], None]) -> No
         say(f"{server.software} serves {', '.join(model.name for model in server.models)}.")
         for name in server.unsellable:
             say(f"warning: {server.why_unsold(name)}")
-    if servers and not (answers.is_own or chain.deployment.is_test_money):
-        say(f"warning: {NO_LOCKS}.")
     if profile:
         say(f"Other commands now use this chain and account: the profile {profile}.")
     _print_next_steps(

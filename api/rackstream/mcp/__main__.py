@@ -29,6 +29,7 @@ def main() -> int:
             limit_usd=settings.limit_usd,
             model=settings.model,
             timeout_s=settings.timeout_s,
+            counts_earlier=True,
         )
     except RackstreamError as error:
         print(f"{parser.prog}: {error.message} (see {parser.prog} --help)", file=sys.stderr)

@@ -173,11 +173,11 @@ class InferenceTools:
         balance = self._client.balance()
         limit = _dollars(self._client.limit_usd6)
         own_usd6 = sum(answered.charge_usd6 or 0 for answered in self._answers)
-        other_usd6 = max(balance.spent_usd6 - own_usd6, 0)
+        other_usd6 = max(balance.key_spent_usd6 - own_usd6, 0)
         others = f" Other requests with this key took {_dollars(other_usd6)} of that limit."
         return "\n".join(
             [
-                f"Balance: {_dollars(balance.payer_usd6)}.",
+                f"Balance: {_dollars(balance.payer_usd6)}. {balance.lock_note}".rstrip(),
                 f"This key can pay {_dollars(balance.available_usd6)} now.",
                 f"Spent in this session: {_dollars(own_usd6)} of the limit of {limit}."
                 f"{others if other_usd6 else ''}",

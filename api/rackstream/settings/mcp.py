@@ -20,7 +20,8 @@ class McpSettings(ServiceEnvironment):
     """An API key. It signs payments locally, and is never sent."""
 
     limit_usd: str
-    """The most dollars that the assistant may spend in total. A restart resets the total."""
+    """The most dollars that this API key may spend at the gateway in total, including what it
+    spent before the server started."""
 
     model: str | None = None
     """The model to use if the assistant names none. Default: the first chat model that the

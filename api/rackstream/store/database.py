@@ -56,7 +56,7 @@ from rackstream.types import Address, Digest
 
 MIGRATIONS: Final = Path(__file__).with_name("migrations")
 
-HEAD: Final = "0026"
+HEAD: Final = "0027"
 """The revision number of the newest migration."""
 
 POOL_SIZE: Final = 8
@@ -305,8 +305,10 @@ class Database:
 
     async def _ping_failure(self) -> StoreUnavailable | None:
         try:
-            async with self.reading() as connection:
-                await connection.execute(text("select 1"))
+            # A server can answer on its open connections, and take no new one.
+            with translated_errors():
+                async with await self._connect() as connection:
+                    await connection.execute("select 1")
         except StoreUnavailable as error:
             return error
         return None

@@ -81,6 +81,7 @@ class AcceptedPayment:
 
     `cluster_id` is None if the payment is not for a cluster of this gateway. `model_id` is set when
     the settlement is scheduled. The authorisation was still unused at block `from_block`.
+    `request_digest` identifies the request across retries, if its client gave it a key.
     """
 
     payment: ExactPayment
@@ -96,6 +97,7 @@ class AcceptedPayment:
     reason: str | None = None
     tx_hash: Digest | None = None
     model_id: Digest = NO_MODEL
+    request_digest: bytes | None = None
 
     @property
     def authorization(self) -> Authorization:
@@ -145,6 +147,7 @@ _HAS_KEY: Final = and_(_IS_OF_PAYER, exact_payments.c.nonce == bindparam("of_non
 _PAYMENTS: Final = select(exact_payments).order_by(exact_payments.c.taken_at_ms)
 _BY_KEY: Final = _PAYMENTS.where(_HAS_KEY)
 _BY_RECEIPT: Final = _PAYMENTS.where(exact_payments.c.receipt_hash == bindparam("receipt_hash"))
+_FOR_REQUEST: Final = _PAYMENTS.where(exact_payments.c.request_digest == bindparam("digest"))
 _OF_BATCH: Final = _PAYMENTS.where(exact_payments.c.batch_id == bindparam("batch_id"))
 _DUE: Final = _PAYMENTS.where(exact_payments.c.state == PaymentState.DUE)
 _UNFINISHED: Final = _PAYMENTS.where(
@@ -168,6 +171,11 @@ _FAILED_OF_PAYER: Final = _PAYMENTS.where(
 
 _UPDATE: Final = update(exact_payments).where(_HAS_KEY)
 _RECORD_USAGE: Final = _UPDATE.where(exact_payments.c.used_usd6.is_(None))
+_REPORT: Final = (
+    _UPDATE.where(exact_payments.c.is_unreported)
+    .values(is_unreported=False)
+    .returning(exact_payments.c.nonce)
+)
 _SCHEDULE: Final = _UPDATE.where(_UNORDERED).values(
     state=case(
         (exact_payments.c.state == PaymentState.TAKEN, PaymentState.DUE),
@@ -219,6 +227,7 @@ class ExactPaymentStore:
             taken_at_ms=taken.taken_at_ms,
             state=taken.state,
             tx_hash=taken.tx_hash,
+            request_digest=taken.request_digest,
         )
         if taken.state is PaymentState.EXTERNAL:
             # While its batch is open, the payment still belongs to it.
@@ -230,8 +239,16 @@ class ExactPaymentStore:
                 )
                 .exists()
             )
-            anew = ("model_id", "from_block", "taken_at_ms", "state", "tx_hash")
-            no_more = ("kind", "used_usd6", "receipt_hash", "batch_id", "place", "reason")
+            anew = ("model_id", "from_block", "taken_at_ms", "state", "tx_hash", "request_digest")
+            no_more = (
+                "kind",
+                "used_usd6",
+                "receipt_hash",
+                "batch_id",
+                "place",
+                "reason",
+                "is_unreported",
+            )
             adding = adding.on_conflict_do_update(
                 index_elements=[exact_payments.c.payer, exact_payments.c.nonce],
                 set_={name: adding.excluded[name] for name in anew} | dict.fromkeys(no_more),
@@ -255,6 +272,7 @@ class ExactPaymentStore:
         receipt_hash: Digest | None = None,
         *,
         model_id: Digest = NO_MODEL,
+        is_facilitated: bool = False,
     ) -> None:
         """Record how an accepted payment is to be settled, and mark it as due if it is unpaid. Only
         the first call has an effect."""
@@ -263,8 +281,15 @@ class ExactPaymentStore:
             "model_id": model_id,
             "used_usd6": used_usd6,
             "receipt_hash": receipt_hash,
+            "is_unreported": is_facilitated,
         }
         await self._database.write(_SCHEDULE, _key(auth) | values)
+
+    async def report(self, auth: Authorization) -> bool:
+        """Record that another server is told of its payment's success. Returns False if one has
+        been told before, or if the payment was for a request at this gateway."""
+        async with self._database.writing() as connection:
+            return await connection.scalar(_REPORT, _key(auth)) is not None
 
     async def record_usage(self, auth: Authorization, used_usd6: int, receipt_hash: Digest) -> None:
         """Record the usage of a payment that was settled in advance, unless already recorded."""
@@ -279,6 +304,11 @@ class ExactPaymentStore:
     async def by_receipt(self, receipt_hash: Digest) -> AcceptedPayment | None:
         found = await self._payments(_BY_RECEIPT, receipt_hash=receipt_hash)
         return found[0] if found else None
+
+    async def for_request(self, digest: bytes) -> AcceptedPayment | None:
+        """Find the newest payment for a request."""
+        found = await self._payments(_FOR_REQUEST, digest=digest)
+        return found[-1] if found else None
 
     async def unfinished(self) -> list[AcceptedPayment]:
         """List the payments whose settlement is not scheduled, or whose usage is not known yet."""

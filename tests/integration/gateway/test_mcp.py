@@ -13,7 +13,7 @@ from tests.support.gateway.selling import MODEL, USD, until
 
 async def test_mcp__started_by_an_assistant__answers_within_the_limit(gateway_setup, tmp_path):
     """The assistant lists prices, buys an answer and traces its charge. An oversized request then
-    fails and costs nothing."""
+    fails and costs nothing. After a restart, the charge still counts towards the limit."""
     import mcp
 
     customer = gateway_setup.customer(number=40, balance_usd6=5 * USD)
@@ -56,4 +56,9 @@ async def test_mcp__started_by_an_assistant__answers_within_the_limit(gateway_se
 
         result = await assistant.call_tool("ask_model", {"question": "?", "max_tokens": 1_000_000})
         assert result.is_error
+
+    process.env["RACKSTREAM_MCP_LIMIT_USD"] = charged
+    async with mcp.Client(process) as restarted:
+        result = await restarted.call_tool("ask_model", {"question": "?", "max_tokens": 1})
+        assert "is left of the spending limit" in result.content[0].text
     assert exact_dollars(gateway_setup.collected(customer)).rstrip("0") == f"${charged}"

@@ -95,16 +95,29 @@ def test_chat__two_answers__are_both_charged(sale):
     assert charged_tokens(sale, sale.post(CHAT, **body, n=2)) == (input_tokens, 2 * output_tokens)
 
 
-def test_chat__cached_prompt__costs_the_cached_price(sale):
-    body = {"model": "llama-smol", "messages": QUESTION, "max_tokens": 1}
-    sale.post(CHAT, **body)
-    answer = sale.post(CHAT, **body)
-    cached, fresh = (answer.json()["timings"][name] for name in ("cache_n", "prompt_n"))
-    receipt = sale.receipt(answer.headers["Receipt-Id"])
-    assert cached > fresh
-    assert receipt["inputPrice"] == (cached * CACHED_PRICE + fresh * FLOOR.input) // (
-        cached + fresh
-    )
+def test_chat__own_conversation__costs_the_cached_price(sale):
+    first = sale.post(CHAT, model="llama-smol", messages=QUESTION, max_tokens=1).json()
+    messages = [*QUESTION, first["choices"][0]["message"], *QUESTION]
+
+    answer = sale.post(CHAT, model="llama-smol", messages=messages, max_tokens=1)
+
+    cached = first["usage"]["prompt_tokens"]
+    total = answer.json()["usage"]["prompt_tokens"]
+    price = (cached * CACHED_PRICE + (total - cached) * FLOOR.input) // total
+    assert sale.receipt(answer.headers["Receipt-Id"])["inputPrice"] == price
+
+
+@pytest.mark.parametrize("model", CHAT_MODELS)
+def test_chat__another_payer_has_sent_the_prompt__price_and_usage_do_not_tell(sale, model):
+    messages = [{"role": "user", "content": "The secret is a rack of seven servers."}]
+    guesser = replace(sale, customer=sale.shop.customer(1 + CHAT_MODELS.index(model), 10**6))
+    first = sale.post(CHAT, model=model, messages=messages, max_tokens=1).json()
+
+    guess = guesser.post(CHAT, model=model, messages=messages, max_tokens=1)
+
+    assert guess.json()["usage"] == first["usage"]
+    assert not {"cache_n", "prompt_n", "prompt_ms"} & set(guess.json().get("timings", ()))
+    assert sale.receipt(guess.headers["Receipt-Id"])["inputPrice"] == FLOOR.input
 
 
 @pytest.mark.parametrize("limit", [40, 18, 6])
@@ -119,10 +132,10 @@ def test_chat__tool_call_whole_or_cut__is_charged_with_its_markup(sale, limit):
         CHAT, model="llama-smol", messages=messages, tools=TOOLS, tool_choice="required",
         parallel_tool_calls=False, max_tokens=limit, temperature=0,
     )  # fmt: skip
-    counted = answer.json()["timings"]
+    direct = sale.direct(CHAT, "llama-smol", messages=messages, tools=TOOLS, max_tokens=1)
     assert charged_tokens(sale, answer) == (
-        counted["cache_n"] + counted["prompt_n"],
-        counted["predicted_n"],
+        direct["usage"]["prompt_tokens"],
+        answer.json()["timings"]["predicted_n"],
     )
 
 

@@ -154,6 +154,25 @@ async def test_smart_wallet__pays__lists_its_receipts_by_its_own_signature(gatew
         assert (await listed(parse_address(PAYER.address, "payer"))).status_code == 401
 
 
+async def test_smart_wallet__retries_with_a_new_payment__gets_the_stored_answer(gateway, market):
+    wallet = market.wallets["good"]
+    async with httpx.AsyncClient(headers={"Idempotency-Key": secrets.token_hex()}) as http:
+        offer = await fetch_offer(http, gateway)
+        market.fund(wallet, 2 * offer.amount)
+
+        async def pay() -> httpx.Response:
+            signed = market.signed(offer, secrets.token_bytes(32))
+            authorization = {**signed.payload["authorization"], "from": wallet}
+            payload = {"signature": "0x01", "authorization": authorization}
+            return await post_completion(http, gateway, replace(signed, payload=payload))
+
+        first = await pay()
+        repeated = await pay()
+
+    assert repeated.headers["Idempotent-Replayed"] == "true"
+    assert repeated.headers["Receipt-Id"] == first.headers["Receipt-Id"]
+
+
 async def test_requests_client__request__pays(gateway):
     import requests
 

@@ -15,6 +15,7 @@ from aiohttp import web
 from tests.support.servers.ports import standing_ports
 
 TEXT = "one two three four"
+LONG_TOKENS = 3_000
 
 
 class OddUpstream:
@@ -55,7 +56,8 @@ class OddUpstream:
         """After two chunks of a stream, `breaks` disconnects and `hangs` stops sending; `drips`
         sends slowly until `enough` is set, and `floods` without limit; `lies` reports wrong usage;
         `errs` returns 500; `leaks` 401; `junk` invalid JSON; `dies` disconnects within a complete
-        response; `thinks` answers after two seconds, and `waits` never does.
+        response; `thinks` answers after two seconds, and `waits` never does; `rambles` writes
+        LONG_TOKENS tokens, unless its limit is lower.
         """
         self.asked += 1
         asked = await request.json()
@@ -66,6 +68,11 @@ class OddUpstream:
             return web.Response(text="<html>", content_type="application/json")
         if word == "thinks":
             await asyncio.sleep(2)
+        if word == "rambles":
+            await asyncio.sleep(0.05)
+            count = min(asked["max_tokens"], LONG_TOKENS)
+            usage = {"prompt_tokens": 2, "completion_tokens": count}
+            return web.json_response(_shape(" more" * count, usage))
         if word == "waits":
             self.waiting += 1
             try:

@@ -19,6 +19,7 @@ from rackstream.gateway.billing.request_payment import ReceiptWriter
 from rackstream.gateway.inference.request import Endpoint, InferenceRequest
 from rackstream.gateway.payment_methods import PaymentMethods, PaymentNeeded, Terms
 from rackstream.gateway.refused_payers import RefusedPayers
+from rackstream.gateway.vouchers.credit_queues import CreditQueues
 from rackstream.gateway.vouchers.ledger import Channel, Payer
 from rackstream.store.journal import JournalEntry, StoredReceipt
 from rackstream.types import Address
@@ -63,6 +64,7 @@ class SimulatedPayer:
                 clock=gateway.serving.clock,
             ),
             locks=None,
+            queues=CreditQueues(),
             minimum_amounts=SimpleNamespace(x402_usd6=0),
             refused_payers=RefusedPayers(),
         )

@@ -323,5 +323,5 @@ async def test_channel__revoked_key_owes_after_a_restart__names_the_debt_and_its
     await cache.accounts.follow()
     gateway = cache.accounts.gateway
     assert await cache.accounts.payments.collectable_usd6(cache.payer, KEY.address, gateway) == 40
-    assert channel.waits_for_credit(max_usd6=11, now=now)
+    assert channel.spendable_usd6(now) >= 11
     assert (await cache.channel()).room_usd6(now) == 0

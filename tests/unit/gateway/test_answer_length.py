@@ -63,10 +63,9 @@ def test_cost__no_limit__offer_stays_within_the_clients_default_budget():
     length = AnswerLength.of(chat_request(n=2), default=None, context_tokens=CONTEXT)
     short = 10 + 2 * 2 * SHORT_ANSWER_TOKENS
     offered = 10 + 2 * 2 * OFFERED_TOKENS
-    most = 10 + 2 * 2 * (CONTEXT - PROMPT_TOKENS)
 
     assert length.cost(chat_request(n=2), PRICE, PRICE) == Cost(
-        least_usd6=short, most_usd6=most, offer_usd6=offered, accepted_usd6=short
+        least_usd6=short, most_usd6=250_000, offer_usd6=offered, accepted_usd6=short
     )
 
 

@@ -145,6 +145,12 @@ def test_choices__quote_outside_its_period__is_left_out_even_if_the_other_server
     assert order(servers, now=10) == ["always"]
 
 
+def test_has_price__the_only_quote__holds_for_its_period():
+    servers = fleet(served_model("brief", valid_from=5, valid_until=10))
+
+    assert [servers.has_price(now) for now in (4, 5, 9, 10)] == [False, True, True, False]
+
+
 def test_choices__only_server_with_a_valid_quote_is_leased__is_unavailable():
     leased = served_model("leased")
     servers = fleet(leased, served_model("expired", SECOND, valid_until=10))

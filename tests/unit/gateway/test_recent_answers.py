@@ -76,7 +76,7 @@ async def test_claim__another_payer_or_key__has_its_own_names():
     for name in (NAME, replace(NAME, payer=BOB), replace(NAME, key=BOB)):
         assert await cached_or_serve(answers, name) == SERVED_ANEW
     # An x402 payment with the same identifier has another receipt.
-    assert await cached_or_serve(answers, replace(NAME, receipt_id=b"1" * 16)) == CACHED_ANSWER
+    assert await cached_or_serve(answers, replace(NAME, digest=b"1" * 16)) == CACHED_ANSWER
 
 
 async def test_claim__same_name_with_another_body__is_refused():

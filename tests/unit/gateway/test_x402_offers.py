@@ -27,6 +27,7 @@ async def test_accept__unpaid_request__offers_all_clusters_or_none(prices_usd6, 
         accounts=None,
         receipt_writer=None,
         locks=None,
+        queues=None,
         minimum_amounts=MinimumAmounts(None, None, x402_least_usd6=5_000),
         refused_payers=RefusedPayers(),
     )

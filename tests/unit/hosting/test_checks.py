@@ -14,7 +14,7 @@ from rackstream.concurrency import cancel
 from rackstream.errors import InvalidInput
 from rackstream.formatting import utc
 from rackstream.gateway.metrics import Metrics
-from rackstream.hosting import config, scaffold, status
+from rackstream.hosting import config, status
 from rackstream.hosting.alarms import Alarms, check_messages
 from rackstream.hosting.checks import chain, duties, machine, risks
 from rackstream.service.preflight.findings import Verdict, bad, good
@@ -331,28 +331,12 @@ def test_check_chain__reporter_and_platform_urls_are_down__gives_a_remedy_for_bo
     assert {finding.subject for finding in found if finding.remedy} == {"reporters", "platform"}
 
 
-def test_check_risks__real_money__remarks_on_locks_admin_and_disputes(file, monkeypatch):
-    file = replace(file, services={"gateway": {}})
+def test_check_risks__real_money__remarks_on_admin_and_disputes(file, monkeypatch):
     assert run_check(risks.check_risks, file) == []
     monkeypatch.setattr(Deployment, "is_test_money", False)
     assert verdicts_by_subject(run_check(risks.check_risks, file)) == dict.fromkeys(
-        ("locks", "admin", "disputes"), Verdict.NOTED
+        ("admin", "disputes"), Verdict.NOTED
     )
-    locking = replace(file, services={"gateway": {"lock_above_usd6": "1"}})
-    assert "locks" not in verdicts_by_subject(run_check(risks.check_risks, locking))
-
-
-def test_init__sells_for_real_money__warns_of_missing_locks(file, tmp_path, monkeypatch):
-    monkeypatch.setattr(Deployment, "is_test_money", False)
-    server = SimpleNamespace(
-        url="http://127.0.0.1:1", software="x", models=[SimpleNamespace(name="m")], unsellable=()
-    )
-    monkeypatch.setattr(scaffold, "discover", lambda *_: server)
-    (tmp_path / "other").mkdir()
-    monkeypatch.chdir(tmp_path / "other")
-    joining = f"--rpc-url {file.rpc_url} --platform {file.platform} --reporter {server.url}"
-
-    assert "lockAboveUsd6" in run(f"init {joining} --model-server {server.url}").output
 
 
 def test_alarms__application_and_problem__are_sent_and_only_the_problem_stops_the_heartbeat(file):

@@ -334,3 +334,34 @@ def _usd6(name: str, amount: int) -> bytes:
 def _check_usd6(name: str, amount: int) -> None:
     if not 0 <= amount <= MAX_USD6:
         raise OutOfRange(name, amount, 0, MAX_USD6)
+
+
+SPARE_USD6: Final = 1_000
+"""Vouchers stay this far below a spending limit if they can. That leaves room for later vouchers,
+each of which must have a higher total than the one before."""
+
+
+@dataclass(frozen=True, slots=True)
+class ClientLimits:
+    """The most that a client lets its key spend at a gateway, in total and for one request. The
+    gateway sizes an answer without `max_tokens` by them."""
+
+    total_usd6: int = MAX_USD6
+    request_usd6: int = MAX_USD6
+
+    @classmethod
+    def from_payload(cls, payload: Mapping[str, Any]) -> ClientLimits:
+        """Parse the optional limits beside a voucher. Raises Malformed or OutOfRange."""
+        if payload.get("limits") is None:
+            return NO_LIMITS
+        fields = parse_object(payload["limits"], "limits")
+        return cls(
+            total_usd6=parse_uint(fields.get("totalUsd6"), "totalUsd6", MAX_USD6),
+            request_usd6=parse_uint(fields.get("requestUsd6"), "requestUsd6", MAX_USD6),
+        )
+
+    def payload(self) -> dict[str, str]:
+        return {"totalUsd6": str(self.total_usd6), "requestUsd6": str(self.request_usd6)}
+
+
+NO_LIMITS: Final = ClientLimits()

@@ -6,7 +6,6 @@ from rackstream.domain.payments.receipts import Receipt
 from rackstream.domain.payments.work import Work
 from rackstream.domain.payments.x402 import PaymentResponse, network_of
 from rackstream.gateway.billing.cost import Cost
-from rackstream.gateway.billing.request_payment import LockNeeded
 from rackstream.types import ClusterId
 
 
@@ -20,7 +19,7 @@ class ChargedBefore:
         self.key = receipt.key
         self.cluster_id: ClusterId | None = receipt.cluster_id
         self.promised_usd6 = receipt.promised_usd6
-        self.held_usd6 = cost.offer_usd6
+        self.held_usd6 = cost.most_usd6
 
     def receipt_id(self) -> bytes:
         return self._receipt.id
@@ -29,13 +28,6 @@ class ChargedBefore:
         return PaymentResponse(
             True, self._network, payer=self.payer, amount=self._receipt.charge_usd6
         )
-
-    def hold(self, cost: Cost) -> None:
-        """Do nothing: the request is already paid."""
-
-    async def lock(self, needed: LockNeeded) -> bool:
-        """Lock nothing: the request is already paid."""
-        return False
 
     async def prepare(self, work: Work) -> None:
         """Do nothing: the request is already paid."""

@@ -41,13 +41,13 @@ _SERVED_SECONDS: Final = 3 * KEPT_SECONDS
 
 @dataclass(frozen=True, slots=True)
 class RequestName:
-    """Identifies a request across retries, by its paying key and its idempotency key, `text`. All
-    attempts have the same `receipt_id`, so a retry finds the first attempt's receipt."""
+    """Identifies a request across retries, by its paying key and its idempotency key, `text`. The
+    `digest` also covers the request. It is stored, so a retry finds the first attempt's receipt."""
 
     payer: Address
     key: Address
     text: str = field(repr=False)
-    receipt_id: bytes = field(compare=False)
+    digest: bytes = field(compare=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,19 +78,18 @@ class Claim:
 
     @property
     def is_served_before(self) -> bool:
-        """Whether this process has begun to serve a request with this receipt id. Comparing
-        idempotency keys is not enough: a client can resend one x402 payment under another key."""
-        return self.name.receipt_id in self._answers.served
+        """Whether this process has begun to serve this request."""
+        return self.name.digest in self._answers.served
 
     def serve(self) -> None:
         """Record that this receipt is now used, so that it cannot pay for a second answer."""
-        self._is_served = True
+        self._is_served = not self.is_served_before
         self._answers.add_served(self.name)
 
     def fail(self) -> None:
         """Release the claim of a request that got no answer, so that it can be served again."""
         if self._is_served:
-            self._answers.served.pop(self.name.receipt_id, None)
+            self._answers.served.pop(self.name.digest, None)
         self.release()
 
     def keep(self, body: bytes, content_type: str, headers: Mapping[str, str]) -> None:
@@ -145,7 +144,7 @@ class RecentAnswers:
         self._turns: dict[RequestName, _Turn] = {}
         self._payers: OrderedDict[Address, float] = OrderedDict()
         self.served: OrderedDict[bytes, float] = OrderedDict()
-        """Maps each receipt to the time when this process served its request, oldest first."""
+        """Maps each request's digest to the time when this process served it, oldest first."""
 
     async def claim(self, name: RequestName, request_hash: Digest) -> Claim:
         """Wait until no other attempt at this request is being served.
@@ -203,7 +202,7 @@ class RecentAnswers:
         """Record that a request is being served, and drop expired records."""
         now = self._now()
         _note_served(self._payers, name.payer, now)
-        _note_served(self.served, name.receipt_id, now)
+        _note_served(self.served, name.digest, now)
 
     def _forget(self) -> None:
         """Drop the oldest answers until none has expired and the rest fit into the cache."""

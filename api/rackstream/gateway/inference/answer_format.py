@@ -52,6 +52,7 @@ class CompletionFormat:
     def whole(self, body: bytes, usage: Usage) -> bytes:
         answer = parse_answer(body)
         shown = {"model": self._model, "usage": _charged(answer["usage"], usage)}
+        shown |= _output_timings(answer)
         is_unchanged = shown.items() <= answer.items()
         if is_unchanged:
             return body
@@ -62,8 +63,9 @@ class CompletionFormat:
         if usage:
             self._usage_details = usage
         has_other_name = event.get("model", self._model) != self._model
-        if usage or has_other_name:
+        if usage or has_other_name or "timings" in event:
             event = {name: value for name, value in event.items() if name != "usage"}
+            event |= _output_timings(event)
             event["model"] = self._model
             data = to_json(event)
         self._last_event = event
@@ -93,12 +95,21 @@ def shown_error(error: BaseException) -> tuple[int, str, str]:
     return 500, "internal-error", "internal error"
 
 
+def _output_timings(answer: Mapping[str, Any]) -> dict[str, Any]:
+    """Reduce llama.cpp's timings to the output's. The prompt's would tell what others have sent."""
+    timings = answer.get("timings")
+    if not isinstance(timings, dict):
+        return {}
+    return {"timings": {name: timings[name] for name in timings if name.startswith("predicted")}}
+
+
 def _charged(claimed: Mapping[str, Any], usage: Usage) -> dict[str, Any]:
     """Return the server's usage object with its token counts replaced by the charged counts."""
     shown = {**claimed, "prompt_tokens": usage.input, "total_tokens": usage.input + usage.output}
     if "completion_tokens" in claimed or usage.output:
         shown["completion_tokens"] = usage.output
     details = claimed.get("prompt_tokens_details")
-    if isinstance(details, dict) and details.get("cached_tokens"):
+    details = details if isinstance(details, dict) else {}
+    if usage.cached or details.get("cached_tokens"):
         shown["prompt_tokens_details"] = details | {"cached_tokens": usage.cached}
     return shown

@@ -1,10 +1,10 @@
 """Computes what a request can cost, and how long an answer its payment buys.
 
 A request with `max_tokens` needs a payment for that many tokens, or for as many as fit into the
-context. Without `max_tokens`, the payment decides the length, up to the context's limit:
+context. Without `max_tokens`:
 
 1. Compute the cost with a short answer (`Cost.least_usd6`) and with the longest (`most_usd6`).
-2. Reserve an amount between these two costs, leaving funds for the payer's other requests.
+2. Reserve the cost of the longest, or else the last of the payer's money.
 3. Limit the answer to the length that the reserved amount pays for (`output_tokens`).
 
 If the operator sets `DEFAULT_MAX_TOKENS`, that fixed length replaces these three steps.
@@ -29,6 +29,9 @@ OFFERED_USD6: Final = 1_000_000
 """For a request without `max_tokens`, an x402 offer asks for at most this much, and for at most
 OFFERED_TOKENS tokens. The customer pays the whole offer, and must wait a day to withdraw the unused
 part. Also, x402's official clients refuse to pay more than one dollar."""
+
+LONG_ANSWER_USD6: Final = 250_000
+"""By API key or voucher, a cheap model's answer may exceed OFFERED_TOKENS, up to this cost."""
 
 
 class AnswerLength(NamedTuple):
@@ -66,7 +69,7 @@ class AnswerLength(NamedTuple):
             return Cost(min_usd6, min_usd6, min_usd6, accepted_usd6)
         offered_tokens = max(self.shortest, min(self.longest, OFFERED_TOKENS))
         offer_usd6 = max(min_usd6, min(charge(price, offered_tokens), OFFERED_USD6))
-        max_usd6 = charge(price, self.longest)
+        max_usd6 = min(charge(price, self.longest), max(offer_usd6, LONG_ANSWER_USD6))
         return Cost(min_usd6, max_usd6, offer_usd6, accepted_usd6)
 
     def output_tokens(self, request: InferenceRequest, price: Price, held_usd6: int) -> int:

@@ -243,6 +243,11 @@ class Fleet:
         """The signed quotes, without duplicates."""
         return list(dict.fromkeys(served.signed for served in self._served()))
 
+    def has_price(self, now: int) -> bool:
+        """Whether any quote is valid at this Unix time. A fleet without models needs none."""
+        quotes = [signed.quote for signed in self.quotes]
+        return not quotes or any(quote.valid_from <= now < quote.valid_until for quote in quotes)
+
     def healthy_models(self) -> list[str]:
         """Name the models that are in rotation on at least one server."""
         return [

@@ -171,6 +171,7 @@ class Meter:
         "_choices",
         "_count",
         "_finished",
+        "_fixed_cached",
         "_has_tools",
         "_inputs",
         "_is_counted",
@@ -194,7 +195,10 @@ class Meter:
         may_have_no_text: bool = False,
         has_tools: bool = False,
         template_tokens: int = 0,
+        cached_tokens: int | None = None,
     ) -> None:
+        """`cached_tokens` replaces the server's own count."""
+        self._fixed_cached = cached_tokens
         self._has_tools = has_tools
         self._template_tokens = template_tokens
         self._cached: dict[int, int] = {}
@@ -346,8 +350,8 @@ class Meter:
             limit = output
         input_tokens = self._input()
         output_tokens = min(output, limit, self._max_usage.output)
-        cached_tokens = min(sum(self._cached.values()), input_tokens)
-        return Usage(input_tokens, output_tokens, cached_tokens)
+        cached = sum(self._cached.values()) if self._fixed_cached is None else self._fixed_cached
+        return Usage(input_tokens, output_tokens, min(cached, input_tokens))
 
     def _input(self) -> int:
         """Return the server's count of the input, capped by the most that the prompt can have."""

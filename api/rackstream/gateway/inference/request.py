@@ -288,13 +288,20 @@ class InferenceRequest:
         return Usage(tokens, output * self.answers)
 
     def for_upstream(
-        self, model: str, *, max_tokens: int | None, is_counted: bool, salt: str | None = None
+        self,
+        model: str,
+        *,
+        max_tokens: int | None,
+        is_counted: bool,
+        salt: str | None = None,
+        skips_cache: bool = False,
     ) -> bytes:
         """Build the body for the model server. `model` is that server's own name for the model.
 
         `max_tokens` is the output limit that was paid for; None sends no limit. `is_counted` means
         that the gateway counts tokens itself. If not, the server is asked for usage in every stream
-        event. `salt` names the prefix cache that the server may use.
+        event. `salt` names the prefix cache that the server may use. `skips_cache` tells llama.cpp
+        to use none.
         """
         fields = forwarded(
             self.fields, _RERANKING if self.endpoint is Endpoint.RERANK else FORWARDED
@@ -314,6 +321,8 @@ class InferenceRequest:
                 fields["stream_options"]["continuous_usage_stats"] = True
         if salt is not None:
             fields[CACHE_SALT] = salt
+        if skips_cache:
+            fields["cache_prompt"] = False
         return to_json(fields)
 
 

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+import asyncio
 import secrets
 from dataclasses import replace
+from itertools import count
 
 from rackstream.domain.payments.receipts import RECEIPT_ID_BYTES, Receipt
-from rackstream.domain.payments.vouchers import Lock, Voucher
+from rackstream.domain.payments.vouchers import NO_LIMITS, ClientLimits, Lock, Voucher
 from rackstream.domain.payments.work import Work
 from rackstream.domain.payments.x402 import PaymentResponse, network_of
 from rackstream.domain.signing.signatures import Signer
+from rackstream.errors import Busy
 from rackstream.gateway.billing.cost import Cost
 from rackstream.gateway.billing.request_payment import LockNeeded, ReceiptWriter
+from rackstream.gateway.vouchers.credit_queues import POLL_SECONDS, CreditQueues
 from rackstream.gateway.vouchers.ledger import Channel, Hold
 from rackstream.gateway.vouchers.locks import ChannelLocks
 from rackstream.store.journal import JournalEntry
@@ -66,11 +70,33 @@ class VoucherPayment:
     def held_usd6(self) -> int:
         return 0 if self._hold is None else self._hold.max_usd6
 
-    def hold(self, cost: Cost) -> None:
-        now = self._receipt_writer.clock.now()
-        self._hold = self._channel.hold(cost, now, needs_voucher=self._signer is None)
+    async def hold(
+        self, cost: Cost, queues: CreditQueues, limits: ClientLimits = NO_LIMITS
+    ) -> None:
+        """Reserve the request's cost. If necessary, wait for credit, and lock the payer's funds.
+        Raises PaymentRefused, or Busy if that takes too long."""
+        loop = asyncio.get_running_loop()
+        deadline = loop.time() + queues.seconds
 
-    async def lock(self, needed: LockNeeded) -> bool:
+        def attempt() -> Hold:
+            now = self._receipt_writer.clock.now()
+            return self._channel.hold(cost, now, needs_voucher=self._signer is None, limits=limits)
+
+        for locks in count():
+            try:
+                self._hold = await queues.hold(self._channel, attempt, deadline)
+            except LockNeeded as needed:
+                # Other requests can use up a lock first.
+                if locks and loop.time() >= deadline:
+                    raise Busy("your funds could not be locked in time: try again later") from None
+                if not await self._lock(needed):
+                    raise
+                await asyncio.sleep(POLL_SECONDS)
+            else:
+                return
+
+    async def _lock(self, needed: LockNeeded) -> bool:
+        """Lock the payer's funds on chain. Returns False if the customer has not consented."""
         lock = self._client_lock
         receipt_writer = self._receipt_writer
         if self._signer is not None:

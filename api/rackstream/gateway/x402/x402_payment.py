@@ -19,10 +19,8 @@ from rackstream.domain.payments.receipts import NOBODY, Receipt
 from rackstream.domain.payments.work import Work
 from rackstream.domain.payments.x402 import PaymentResponse
 from rackstream.errors import PaymentRefused, StoreUnavailable
-from rackstream.gateway.billing.cost import Cost
 from rackstream.gateway.billing.request_payment import (
     MAX_ANSWER_SECONDS,
-    LockNeeded,
     ReceiptWriter,
 )
 from rackstream.gateway.x402.exact_scheme import SETTLE_SECONDS, ExactScheme
@@ -76,13 +74,6 @@ class X402Payment:
     @property
     def held_usd6(self) -> int:
         return self._payment.authorization.value
-
-    def hold(self, cost: Cost) -> None:
-        """Do nothing: the amount was checked when the payment was accepted."""
-
-    async def lock(self, needed: LockNeeded) -> bool:
-        """Return False, because an x402 payment needs no lock."""
-        return False
 
     async def prepare(self, work: Work) -> None:
         """Settle the payment now if it could expire before the answer is ready."""

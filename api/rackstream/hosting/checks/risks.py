@@ -8,28 +8,20 @@ from rackstream.chain.platform import Platform
 from rackstream.errors import RackstreamError
 from rackstream.features.platform.known_issues import single_admin_risk
 from rackstream.features.platform.reader import RoleReader
-from rackstream.hosting import programs
 from rackstream.hosting.config import Config
 from rackstream.service.preflight.findings import Finding, noted, unchecked
 from rackstream.types import DISPUTE_WINDOW_SECONDS
 
-NO_LOCKS: Final = (
-    "the gateway asks for no locks, so each new address can use its credit and never pay. Set"
-    " lockAboveUsd6 in [gateway], or lower creditUsd6"
-)
 _SHORT_WINDOW: Final = (
     "if the chain stops for an hour, false metrics can become final. The oracle admin can allow"
     " six hours for disputes: `rackstream dispute set-window 21600`"
 )
 
 
-async def check_risks(config: Config, platform: Platform) -> list[Finding]:
+async def check_risks(_config: Config, platform: Platform) -> list[Finding]:
     if platform.deployment.is_test_money:
         return []
     found = []
-    has_locks = programs.setting_of(config, "gateway", "lock_above_usd6") != "0"
-    if "gateway" in config.services and not has_locks:
-        found.append(noted("locks", NO_LOCKS))
     try:
         if await RoleReader(platform).has_single_key_admin(await platform.client.block()):
             found.append(noted("admin", single_admin_risk(platform)))

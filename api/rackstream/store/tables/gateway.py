@@ -201,6 +201,10 @@ exact_payments: Final = Table(
     Column("state", String(16), nullable=False),
     Column("reason", String(64)),
     Column("tx_hash", LargeBinary),
+    # A hash of the payer, the request and its idempotency key.
+    Column("request_digest", LargeBinary, index=True),
+    # It is settled for another server, which has not been told of its success yet.
+    Column("is_unreported", Boolean),
     CheckConstraint(
         "state in ('taken', 'due', 'settling', 'settled', 'fronted', 'failed')", name="state"
     ),
