@@ -96,12 +96,12 @@ def test_chat__two_answers__are_both_charged(sale):
 
 
 def test_chat__own_conversation__costs_the_cached_price(sale):
-    first = sale.post(CHAT, model="llama-smol", messages=QUESTION, max_tokens=1).json()
-    messages = [*QUESTION, first["choices"][0]["message"], *QUESTION]
+    first = sale.post(CHAT, model="llama-smol", messages=QUESTION, max_tokens=1, stream=True)
+    messages = [*QUESTION, {"role": "assistant", "content": "A frame."}, *QUESTION]
 
     answer = sale.post(CHAT, model="llama-smol", messages=messages, max_tokens=1)
 
-    cached = first["usage"]["prompt_tokens"]
+    cached, _ = charged_tokens(sale, first)
     total = answer.json()["usage"]["prompt_tokens"]
     price = (cached * CACHED_PRICE + (total - cached) * FLOOR.input) // total
     assert sale.receipt(answer.headers["Receipt-Id"])["inputPrice"] == price

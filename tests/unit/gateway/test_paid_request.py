@@ -65,26 +65,23 @@ async def test_serve__payers_and_their_salts__get_separate_caches(endpoint):
     assert all(len(salt) == 64 and salt.isalnum() for salt in found)
 
 
-@pytest.mark.parametrize("stream", [False, True])
 @pytest.mark.parametrize("servers_count", [0, 3])
 @simulated
 async def test_serve__payers_share_a_cache__only_an_own_conversation_counts_as_cached(
-    servers_count, stream
+    servers_count,
 ):
     gateway = await SimulatedGateway.start(Server(is_known=False, cached_tokens=servers_count))
     opening = [{"role": "user", "content": "A secret"}]
     continued = [*opening, {"role": "assistant", "content": "Yes"}, *opening]
 
     async def usage(payer, messages):
-        fields = {"stream": True, "stream_options": {"include_usage": True}} if stream else {}
-        answer = await gateway.ask(Payment(payer), messages=messages, **fields)
-        return json.loads(answer.split(b"data: ")[-2] if stream else answer)["usage"]
+        return json.loads(await gateway.ask(Payment(payer), messages=messages))["usage"]
 
     first = await usage("a", opening)
     guess = await usage("b", continued)
     second = await usage("a", continued)
 
-    assert not guess.get("prompt_tokens_details", {}).get("cached_tokens")
+    assert guess["prompt_tokens_details"] == {"cached_tokens": 0}
     assert second["prompt_tokens_details"] == {"cached_tokens": first["prompt_tokens"]}
 
 
