@@ -175,7 +175,8 @@ def test_distribution__prepayments_blacklisted__moves_the_other_money(
 ):
     system = recorded_scenario.system
     auction_with_waiting_money(prepaid=2_000)
-    terminal.ok("income pay 1 --dollars 60", customer)
+    today = utc(chain.pending_timestamp)[:10]
+    terminal.ok(f"income pay 1 --dollars 60 --first-day {today}", customer)
     system.stablecoin.blacklist(system.prepayments, sender=deployer)
 
     terms = terminal.json(line, customer)["terms"]
