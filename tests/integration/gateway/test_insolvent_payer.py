@@ -122,7 +122,7 @@ def test_collect__remedy_for_a_revoked_keys_debt__frees_the_credit(
     lenient_gateway, odd_upstream, postgres, request
 ):
     gateway_setup = lenient_gateway.beside(
-        Account(131, "tight"), postgres.migrated_url("bad_tight"), collect_s=3600
+        Account(131, "tight"), postgres.migrated_url("bad_tight"), collect_s=3600, lock_above_usd6=0
     )
     gateway = gateway_setup.gateway
     request.addfinalizer(gateway.stop)

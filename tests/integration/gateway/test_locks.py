@@ -160,7 +160,7 @@ def test_serve__lock_needed_without_consent__is_rejected_with_offer(first_gatewa
     required = PaymentRequired.from_header(refused.headers["PAYMENT-REQUIRED"])
     offer = required.accepts[0]
     wanted = int(offer.extra["lock"]["cumulativeUsd6"])
-    assert wanted == offer.amount + CREDIT_USD6
+    assert wanted == customer.promised
     # A lock that does not cover the request, or expires soon, is rejected.
     assert ask(customer, voucher_with_lock(customer, offer.amount - 1)).status_code == 402
     assert ask(customer, voucher_with_lock(customer, wanted, seconds=3_600)).status_code == 402

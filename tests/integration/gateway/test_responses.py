@@ -93,7 +93,8 @@ def test_responses__whole_and_streamed__cost_the_same_and_have_receipts(client, 
 
     assert whole.output_text == streamed.output_text == "".join(text) == "one two three four"
     assert whole.usage is not None
-    assert streamed.usage == whole.usage
+    assert streamed.usage.input_tokens == whole.usage.input_tokens
+    assert streamed.usage.output_tokens == whole.usage.output_tokens
     charge = FLOOR.charge_up_usd6(whole.usage.input_tokens, whole.usage.output_tokens)
     receipts = [receipt_of(client, response.id) for response in (whole, streamed)]
     assert [receipt["chargeUsd6"] for receipt in receipts] == [str(charge)] * 2

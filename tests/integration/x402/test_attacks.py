@@ -91,7 +91,7 @@ async def test_payment__copied_from_open_stream__is_rejected_without_effect_on_i
             again = await post_completion(http, gateway, stream.payment, **STREAM)
             assert again.status_code == 402
             assert again.json()["reason"] == "invalid_exact_evm_nonce_already_used"
-            # The facilitator reports the known state, and neither settles nor uses any of it.
+            # The facilitator rejects it too, and neither settles nor uses any of it.
             body = {
                 "x402Version": 2,
                 "paymentPayload": {
@@ -102,7 +102,7 @@ async def test_payment__copied_from_open_stream__is_rejected_without_effect_on_i
                 "paymentRequirements": stream.payment.accepted.to_json(),
             }
             response = await http.post(f"{gateway.url}/settle", json=body)
-            assert response.json()["payer"] == victim.address
+            assert response.json()["errorReason"] == "invalid_exact_evm_nonce_already_used"
             assert (await receipt_of(gateway, stream.receipt_id))["isOpen"]
             await stream.finish(odd_upstream)
     receipt_json = await receipt_of(gateway, stream.receipt_id)
