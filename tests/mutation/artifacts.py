@@ -25,6 +25,7 @@ def compiled(
         "sources": {name: {"content": content.decode()} for name, content in contents.items()},
         "settings": {
             "evmVersion": "cancun",
+            "metadata": {"appendCBOR": False},
             "remappings": ["@openzeppelin/contracts/=node_modules/@openzeppelin/contracts/"],
             "outputSelection": {name: {"*": ["evm.bytecode.object"]} for name in contents},
         },

@@ -39,6 +39,9 @@ _ONCE = dict.fromkeys(_FEW, "1")
 LINKED_ARTIFACTS = ".toolchain/forge/linked/out"
 _LINKED = {
     "FOUNDRY_DYNAMIC_TEST_LINKING": "true",  # Tests deploy from artifacts, also with `new`.
+    # The metadata differs between forge and `artifacts.py`, and Enforcement compares a code hash.
+    "FOUNDRY_CBOR_METADATA": "false",
+    "FOUNDRY_BYTECODE_HASH": "none",
     "FOUNDRY_OUT": LINKED_ARTIFACTS,
     "FOUNDRY_CACHE_PATH": ".toolchain/forge/linked/cache",
 }

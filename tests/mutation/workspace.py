@@ -98,7 +98,8 @@ class Workspace:
         for name in _REMEMBERED:
             path = self.folder / name
             shutil.rmtree(path) if path.is_dir() else path.unlink(missing_ok=True)
-        if not (changed and stage.rebuilt):
+        # The original is rebuilt like a mutant, so that a fault of rebuilding kills none.
+        if not stage.rebuilt:
             with self._changed(changed):
                 return self._outcome(stage, seconds)
         if stage.command not in self._built:

@@ -201,6 +201,16 @@ contract OperatorPayTest is OperatorsFixture {
         require(accounts[2].keptUntil == 0 && accounts[2].operator == address(0));
     }
 
+    function test_operatorAccounts__income_passes_a_covered_term__does_not_keep_its_pay_longer() external {
+        _changeHourly(2);
+        _pay((TEST_EPOCHS + 1) * HOUR_USD6 + waterfall.operatorAccounts(cluster)[2].dueUsd6);
+        uint256 coveredAt = time;
+        _warp(time + 1 hours);
+        _pay(10_000e6);
+        OperatorAccount[] memory accounts = waterfall.operatorAccounts(cluster);
+        require(accounts[0].keptUntil == coveredAt + 180 days && accounts[1].keptUntil == time + 180 days);
+    }
+
     function test_operatorAccounts__the_largest_amounts__fit_their_fields() external {
         ClusterSpec memory spec = _spec();
         (spec.gpuSetRoot, spec.gpuCount) = (bytes32(uint256(2)), 1_000_000);
