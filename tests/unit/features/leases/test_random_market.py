@@ -105,7 +105,8 @@ class Market:
         order = posted.short_id, self.draw.randint(1, min(posted.gpus_left, max_gpus)), hours
         customer = self.customers[holder]
         starts_at = epoch_start(epoch)
-        self.serve_newest(self.send(customer, plans.plan_rental, *order, starts_at=starts_at))
+        self.send(customer, plans.plan_rental, *order, starts_at=starts_at)
+        self.serve_newest()
         lease_id = self.leases[-1].lease_id
         line = public_key(lease_id)
         self.send(customer, keys.plan_first_key, lease_id, parse_ssh_key(line))
@@ -115,9 +116,8 @@ class Market:
         in_order = sorted(self.live(), key=lambda lease: lease.from_epoch)
         last = self.pick(list({lease.holder: lease for lease in in_order}.values()))
         hours = self.draw.randint(1, 3)
-        self.serve_newest(
-            self.send(self.customers[last.holder], plan_extension, last.lease_id, hours)
-        )
+        self.send(self.customers[last.holder], plan_extension, last.lease_id, hours)
+        self.serve_newest()
         new_id = self.leases[-1].lease_id
         self.send(self.customers[last.holder], keys.plan_kept_key, new_id, renews=last.lease_id)
         self.keys[new_id] = self.keys[last.lease_id]
@@ -173,18 +173,13 @@ class Market:
             self.operator, assignment.plan_gpus, lease.lease_id, lambda *_: self.gpus, host="node"
         )
 
-    def serve_newest(self, terms):
+    def serve_newest(self):
         with suppress(LeaseRefused):
             self.assign(self.leases[-1])
         lease = self.leases[-1]
-        is_warned = "Warning: the cluster has" in terms
-        is_short = len(lease.gpu_ids) < lease.gpus
-        is_overbooked = any(
-            sum(other.gpus for other in self.leases if other.covers(hour)) > 8
-            for hour in lease.hours
-        )
-        assert is_warned == (is_short or is_overbooked)
-        self.seen["warned"] += is_warned
+        assert len(lease.gpu_ids) == lease.gpus
+        for hour in lease.hours:
+            assert sum(other.gpus for other in self.leases if other.covers(hour)) <= 8
 
     def check(self):
         for lease in self.live():
@@ -252,4 +247,4 @@ def test_market__random_events__no_gpu_twice_no_silent_shortage_no_old_key_and_n
                 market.seen[event] += 1
             market.check()
 
-    assert set(+market.seen) == {*events, "warned", "stayed", "deleted", "locked", "key of a stay"}
+    assert set(+market.seen) == {*events, "stayed", "deleted", "locked", "key of a stay"}

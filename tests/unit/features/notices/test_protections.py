@@ -65,7 +65,7 @@ def test_protections__cluster_without_an_offering__warn_everywhere(
     assert summary[:4] == [
         "Buy shares of cluster 2: $500.00",
         "  You get: 50 shares at $10.00",
-        "  Book value per share: $3,000.00",
+        "  Book value per share: $3,000.00 (income not known yet)",
         "  Protected: No loan is paid first",
     ]
     assert summary[4].startswith("  Warning: Cluster 2: The issuer decides alone.")
