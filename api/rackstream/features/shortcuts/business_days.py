@@ -12,12 +12,13 @@ from typing import Final, NamedTuple
 from rackstream.chain import roles
 from rackstream.chain.contracts import DecodedEvent
 from rackstream.chain.contracts.prepayments import read_prepaid, release_steps
-from rackstream.chain.leases.book import GpuLease, LeaseReader
+from rackstream.chain.leases.book import LeaseReader
 from rackstream.chain.plan import Plan, Step
 from rackstream.chain.platform import Platform
 from rackstream.chain.sending.plans import send_plan
 from rackstream.chain.signer import KeySigner
 from rackstream.chain.views import IncomeKind, Log
+from rackstream.domain.leases.gpu_lease import GpuLease
 from rackstream.domain.revenue.outside_income import line_id, pack_line_id
 from rackstream.domain.revenue.prepayments import Prepayment
 from rackstream.domain.revenue.sale_note import SaleNote
