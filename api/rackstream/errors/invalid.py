@@ -60,8 +60,8 @@ class Oversized(InvalidInput):
 class Duplicated(InvalidInput):
     code = "duplicated"
 
-    def __init__(self, what: str, value: object) -> None:
-        super().__init__(f"{what} {value} occurs twice", value=value)
+    def __init__(self, what: str, value: object, remedy: str = "") -> None:
+        super().__init__(f"{what} {value} occurs twice{remedy and f': {remedy}'}", value=value)
 
 
 class Incoherent(InvalidInput):

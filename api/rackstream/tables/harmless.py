@@ -35,9 +35,10 @@ _PARTIES: Final = (
 )
 _TEXTS: Final = (
     "(first|last|full|middle|given|family|sur|legal|entity|account|source|target|level|user) ?name"
-    "|name|from|to|e ?mail|(billing|mailing|street) address|address|(tele)?phone( number)?|mobile"
+    "|name( (first|last|middle))?|from|to|e ?mail|(billing|mailing|street) address|address"
+    "|(tele)?phone( number)?|mobile"
     "|street|city|zip( code)?|post(al)? ?code|province|time ?zone|(transaction )?description|memo"
-    "|text|details|narrative|due ?date|gpu (model|type)|(marital|employment) status"
+    "|text|details|narrative|due ?date( utc)?|gpu (model|type)|(marital|employment) status"
     "|newsletter|language"
     "|(date of )?birth( ?date)?|dob|beschreibung|verwendungszweck|vorname|nachname|nom|prénom"
     "|nationality|citizenship|country( code| of residence)?|region|data ?cent(er|re)|location|iban"
@@ -55,13 +56,13 @@ _EVENTS: Final = (
     "|review(ed)?|checked|completed|finished|started|paid|received|post(ed|ing)?|book(ed|ing)"
     "|settle(d|ment)|available|effective|shipped|delivered|processed|cleared|initiated|invoiced"
     "|payment|transaction|invoice|billing|service|order|purchase|subscription|investment|value"
-    "|board|kyc|last|start|datum|uhrzeit|buchungstag|wertstellung"
+    "|board|kyc|decision|last|start|datum|uhrzeit|buchungstag|wertstellung"
 )
 _DATES: Final = re.compile(rf"({_EVENTS})( ({_EVENTS}|at|on|of|utc|end|from|to))*")
 _PRICES: Final = re.compile(
     r"((amount|total|issue|share|purchase|subscription) )?"
     r"(price|invest(ed|ment)|commitment|ownership|percent(age)?|usd|\$|%)"
-    r"( (amount|per share|usd|\$|%))*"
+    r"( (amount|(paid )?per share|usd|\$|%))*"
 )
 _CONTACTS: Final = re.compile(r"e ?mail|address|(tele)?phone|mobile|iban")
 

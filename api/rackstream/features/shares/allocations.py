@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import re
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from pathlib import Path
 
 from rackstream.errors import Incoherent, Malformed
@@ -11,7 +14,7 @@ from rackstream.kit.cli.accounts import find_signer
 from rackstream.tables.columns import Column
 from rackstream.tables.files import table_lines
 from rackstream.tables.layout import NO_LAYOUT, Layout
-from rackstream.tables.numbers import parse_amounts
+from rackstream.tables.numbers import decimal_mark, parse_amounts
 from rackstream.tables.rows import Rows
 from rackstream.types import Address
 
@@ -19,6 +22,8 @@ COLUMNS = (
     WALLET,
     Column("shares", ("shares", "number of shares", "share count"), prefers_visible=True),
 )
+
+_PRICE_OR_PERCENT = re.compile(r"\$ ?([\d.,]+)|([\d.,]+) ?%")
 
 
 class Allocations(dict[Address, int]):
@@ -46,10 +51,14 @@ def read_allocations(
     bad = BadRows()
     wallets: list[Address | None] = []
     cells: list[tuple[int, str]] = []
+    marks: set[str] = set()
     for row, holder, (amount,) in wallet_rows(rows, find, bad, allocations.terms):
+        marks.update(_decimal_marks(rows.fields))
         if holder is not None or amount.strip():
             wallets.append(holder)
             cells.append((row, amount))
+    if marks == {"."} and rows.separator == ",":
+        layout = replace(layout, decimal_mark=layout.decimal_mark or ".")
     amounts = parse_amounts(cells, "shares", rows.separator, layout, on_error=bad.add)
     bad.require_none()
     allocations.notes = rows.notes()
@@ -72,3 +81,10 @@ def read_allocations(
     if not allocations:
         raise Malformed("list", str(path), "at least one allocation")
     return allocations
+
+
+def _decimal_marks(fields: Sequence[str]) -> Iterator[str]:
+    """Yield the decimal marks of a row's prices and percentages. Other figures may be dates."""
+    for found in filter(None, map(_PRICE_OR_PERCENT.fullmatch, fields)):
+        if mark := decimal_mark(found[1] or found[2]):
+            yield mark

@@ -175,10 +175,11 @@ def test_read_statement__a_return_that_names_no_line__stops_until_it_is_assigned
     with pytest.raises(TableUnclear) as refusal:
         read(text)
     (question,) = refusal.value.questions
-    deducted, _ = read(text, layout=question.settings["INV-72"])
+    (setting,) = (text for text in question.settings.values() if text and text.endswith("INV-72"))
+    deducted, _ = read(text, layout=setting)
     unrelated, _ = read(text, layout=question.settings["none"])
 
-    assert question.settings["INV-72"] in refusal.value.message
+    assert setting in refusal.value.message
     assert sum(dollars(deducted).values()) == 3_300 + 6_100 - usd
     assert dollars(unrelated) == {"INV-72": 3_300, "INV-73": 6_100}
 

@@ -47,6 +47,8 @@ def find_balance(
     readings = (
         _read(name, sorted(values.items(), reverse=is_newest_first), amounts)
         for name, values in numbers.items()
+        # Only zeros: these are the open amounts of paid invoices.
+        if any(values.values())
         for is_newest_first in (False, True)
     )
     plausible = (

@@ -29,7 +29,7 @@ _DOLLAR_WORDS: Final = re.compile(
 _CURRENCY_HEADING: Final = re.compile(
     r"(.* )?(currency|ccy|curr?|währung|devise|moneda|moeda|waluta|asset|coin)( code)?"
 )
-_OF_ANOTHER_AMOUNT: Final = re.compile(r"\b(original|presentment|foreign|local|fee|customer)\b")
+_OF_ANOTHER_AMOUNT: Final = re.compile(r"\b(orig(inal)?|presentment|foreign|local|fee|customer)\b")
 _CURRENCY_CHARS: Final = 3
 """A unit of up to this length, such as "kr", is taken for a currency."""
 
