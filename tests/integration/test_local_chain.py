@@ -11,6 +11,8 @@ from pathlib import Path
 import pytest
 
 from rackstream.chain.client import ChainClient
+from rackstream.chain.node import NodeUnreachable
+from rackstream.chain.providers import RETRY_PAUSES
 from rackstream.dev.localnet import dev_accounts
 from rackstream.dev.localnet.anvil import Anvil, RpcRefused, rpc
 from rackstream.dev.localnet.journaled_anvil import JournaledAnvil
@@ -175,6 +177,8 @@ async def test_send__forgotten_by_the_node__sent_again_once_and_in_order(anvil, 
 async def test_send__node_dies_just_before__does_not_overtake_what_was_lost(
     anvil, supervisor, monkeypatch
 ):
+    # If the client repeats the request after this pause, it reaches the restarted node.
+    monkeypatch.setitem(RETRY_PAUSES, NodeUnreachable, [5])
     client = ChainClient(anvil.url, chain_id=LOCAL_CHAIN_ID)
     chain = LocalChain(client, anvil, supervisor)
     await chain.checkpoint()
@@ -186,8 +190,6 @@ async def test_send__node_dies_just_before__does_not_overtake_what_was_lost(
         return await client.send_raw_sync(raw)
 
     client.send_raw_sync = kill_and_send
-    # If the client repeats the request after this pause, it reaches the restarted node.
-    monkeypatch.setattr("rackstream.chain.node.PAUSE_SECONDS", 5)
     later = await chain.send(dev_accounts.keeper(), SOMEBODY, b"")
 
     assert (await client.receipt(lost.tx_hash)).block_number < later.block_number

@@ -3,7 +3,8 @@
 - If a node cannot be reached, does not respond in time, limits requests or returns an invalid
   response, the next one in the list is tried. A valid response is final, even if it is an error.
 - If all nodes rate-limit a request, it is retried after the delay that they ask for, for up to
-  PATIENCE_SECONDS in total. If no node can be reached, it fails within about a second.
+  PATIENCE_SECONDS in total. Other passing failures are retried after the RETRY_PAUSES.
+- Every request must be safe to repeat. A transaction is, because its nonce can be used only once.
 - A node behind a load balancer can lag, and then answers `latest` with old state. So a head that is
   lower than one already seen is ignored for up to MAX_LAG. For the same reason, a request about a
   block that is known to exist waits until a node has that block.
@@ -17,12 +18,20 @@ from __future__ import annotations
 import asyncio
 import random
 import time
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from typing import Any, Final
 
 from rackstream.chain.block_time import MAX_LAG, MIN_SAMPLE_BLOCKS, SAMPLE_BLOCKS, BlockTime, Span
-from rackstream.chain.node import Node, Result, hex_bytes, integer, is_behind
+from rackstream.chain.node import (
+    Node,
+    NodeUnreachable,
+    Result,
+    ServerError,
+    hex_bytes,
+    integer,
+    is_behind,
+)
 from rackstream.chain.views import Block
 from rackstream.clock import SystemClock
 from rackstream.errors import (
@@ -40,12 +49,18 @@ from rackstream.errors import (
 )
 from rackstream.types import LOCAL_CHAIN_ID
 
-ATTEMPTS = 3
 PATIENCE_SECONDS = 30.0
 MAX_HEAD_AGE_SECONDS: Final = 120
 
 LAG_PAUSES = (0.1, 0.2, 0.2, 0.5, 0.5, 0.5, 1.0, 1.0, 2.0, 2.0, 3.0, 4.0)
 """The pauses, in seconds, between attempts to read a block that the nodes do not have yet."""
+
+RETRY_PAUSES: Mapping[type[RackstreamError], Sequence[float]] = {
+    ServerError: (0.05, 0.2, 0.5, 1.0, 2.0),
+    NodeUnreachable: (0.2, 0.4),
+    ChainTimeout: (0.0,),
+}
+"""The pauses, in seconds, before a request is repeated after all nodes have failed."""
 
 _MEASURE_SECONDS: Final = 600.0
 """How often the block time is measured again. An upgrade of the chain can change it."""
@@ -61,7 +76,7 @@ class Providers:
     """Sends requests to the first working node among `urls`, and tracks the chain's head.
 
     `on_switch` is called with the previous and the new node. `newest` is the highest block number
-    that is known to exist.
+    that is known to exist. `retry_pauses` starts as a copy of RETRY_PAUSES.
     """
 
     def __init__(
@@ -72,12 +87,10 @@ class Providers:
         on_switch: Callable[[Node, Node], None] | None,
     ) -> None:
         self.chain_id = chain_id
-        # With several nodes, the next one is tried instead of repeating the request.
-        attempts = ATTEMPTS if len(urls) == 1 else 1
         self.nodes = tuple(
-            Node(url, chain_id=chain_id, timeout_seconds=timeout_seconds, attempts=attempts)
-            for url in urls
+            Node(url, chain_id=chain_id, timeout_seconds=timeout_seconds) for url in urls
         )
+        self.retry_pauses = dict(RETRY_PAUSES)
         self._reported = self.nodes[0]
         self._on_switch = on_switch
         # The local chain is a single node. It can be reset to an earlier block, and only its
@@ -189,7 +202,7 @@ class Providers:
     async def request(self, method: str, parameters: Sequence[object]) -> Any:
         """Send a JSON-RPC request to the first node that works.
 
-        Repeating it with another node is safe: requests only read, or send a signed transaction.
+        The request must be safe to repeat.
 
         Raises:
             ContractReverted, NodeRefused: The response is an error.
@@ -233,12 +246,12 @@ class Providers:
     async def patiently(
         self, attempt: Callable[[], Awaitable[Result]], *, outwaits_lag: bool = True
     ) -> Result:
-        """Call `attempt`, and retry while the nodes lag or rate-limit."""
+        """Call `attempt`, and retry while the nodes fail, lag or rate-limit."""
         lag_pauses = iter(LAG_PAUSES if outwaits_lag else ())
         waited = 0.0
         while True:
             try:
-                return await attempt()
+                return await self._repeating(attempt)
             except BlockMissing:
                 if (pause := next(lag_pauses, None)) is None:
                     raise
@@ -247,6 +260,17 @@ class Providers:
                 pause = limited.retry_seconds + random.random() / 2  # noqa: S311
                 waited += pause
                 if waited > PATIENCE_SECONDS:
+                    raise
+            await asyncio.sleep(pause)
+
+    async def _repeating(self, attempt: Callable[[], Awaitable[Result]]) -> Result:
+        """Call `attempt`, and repeat it after a failure that may pass."""
+        pauses = {kind: iter(seconds) for kind, seconds in self.retry_pauses.items()}
+        while True:
+            try:
+                return await attempt()
+            except tuple(pauses) as failure:
+                if (pause := next(pauses[type(failure)], None)) is None:
                     raise
             await asyncio.sleep(pause)
 
@@ -277,6 +301,9 @@ class Providers:
 
         Raises ChainUnavailable, ChainTimeout, WrongChain or NodeRefused if no node can be used.
         """
+        await self._repeating(self._check_nodes)
+
+    async def _check_nodes(self) -> None:
         answers = await asyncio.gather(*(_newest_block(node) for node in self.nodes))
         numbers = [answer for answer in answers if isinstance(answer, int)]
         best = max(numbers, default=-1)
@@ -327,11 +354,11 @@ def _preferred(failures: Sequence[RackstreamError]) -> RackstreamError:
     For example, a node that lags will catch up, but a node that lacks old events will not get them.
     """
 
-    def preference(error: RackstreamError) -> tuple[bool, bool, bool]:
+    def preference(error: RackstreamError) -> tuple[bool, ...]:
         is_temporary = isinstance(error, Unavailable)
         may_have_events = not isinstance(error, EventsUnavailable)
         is_retried = isinstance(error, BlockMissing | ChainRateLimited)
-        return is_temporary, may_have_events, is_retried
+        return is_temporary, may_have_events, is_retried, isinstance(error, ServerError)
 
     return max(failures, key=preference)
 

@@ -8,19 +8,21 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any, Final
 
+from rackstream.chain import providers
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contract_accounts import delegate_of
 from rackstream.chain.networks import coin_of
+from rackstream.chain.node import hex_bytes
 from rackstream.chain.plan import OutOfDate, Step
 from rackstream.chain.platform import InsufficientFunds
 from rackstream.chain.record.journal import Entry, function_of
-from rackstream.chain.record.journal_lookup import look_up
+from rackstream.chain.record.journal_lookup import find_by_nonce, look_up
 from rackstream.chain.transactions import (
     Refusal,
     Transaction,
@@ -37,6 +39,7 @@ from rackstream.errors import (
     ContractReverted,
     KeyRefused,
     NodeRefused,
+    RackstreamError,
     Unavailable,
 )
 from rackstream.formatting import counted
@@ -188,17 +191,21 @@ class AccountSigner:
         is_new = client.journal.add(self.address, copy)
         submission.copies.append(copy)
         try:
-            await client.send_raw(submission.raw)
+            await _send_when_due(client, submission.raw)
         except NodeRefused as refusal:
-            # After a lost answer, the next node refuses the nonce if the transaction is mined.
+            # After a lost answer, the repeated request is refused if the transaction is mined.
             if await client.is_known(copy.tx_hash):
                 return
             if is_new and refusal_of(refusal.reason) is Refusal.INSUFFICIENT_FUNDS:
                 client.journal.remove(self.address, copy)
             if await self._is_displaced(client, submission, refusal):
                 raise NonceUsed(self.address) from refusal
-            raise
+            is_used = refusal_of(refusal.reason) is Refusal.NONCE_TOO_LOW
+            if not (is_used and await _turns_up(client, copy.tx_hash)):
+                raise
         except Unavailable as error:
+            if await _turns_up(client, copy.tx_hash):
+                return
             raise NotMined(
                 f"{error.message}. Transaction {to_hex(copy.tx_hash)} may have been sent: look it"
                 " up before you try again",
@@ -236,11 +243,29 @@ class AccountSigner:
             if is_new:
                 journal.remove(self.address, intent)
             raise
+        except RackstreamError as error:
+            if is_contract:
+                raise
+            tx_hash = await self._find_sent(client, submission.transaction, intent.block, error)
         copy = intent._replace(tx_hash=tx_hash)
         submission.copies.append(copy)
         if not is_contract:
             journal.add(self.address, copy)
         journal.remove(self.address, intent)
+
+    async def _find_sent(
+        self, client: ChainClient, transaction: Transaction, block: int, error: RackstreamError
+    ) -> bytes:
+        """Find the hash of a transaction that was handed over after `block`, but got `error` as its
+        answer. Raises that error unless the chain has the same call at the transaction's nonce."""
+        for pause in _lag_pauses(client):
+            await asyncio.sleep(pause)
+            if await client.nonce_of(self.address, "pending") > transaction.nonce:
+                await _wait_for_pending(client, self.address, warn=lambda _: None)
+                found = await find_by_nonce(client, self.address, transaction.nonce, block)
+                if found is not None and transaction.is_call_of(found):
+                    return hex_bytes(found["hash"])
+        raise error
 
     async def _resend_if_lost(self, client: ChainClient, submission: Submission) -> None:
         """Resend a step if the node has dropped it, which would block all later steps. The account
@@ -281,7 +306,8 @@ class AccountSigner:
         return False
 
     def _sign_and_send(self, transaction: Transaction, *, fixes_nonce: bool) -> bytes:
-        """Return the hash. Raises KeyRefused or ContractReverted only if nothing was paid."""
+        """Return the hash. Raises KeyRefused or ContractReverted only if nothing was paid. After
+        any other RackstreamError, the transaction is looked up."""
         raise NotImplementedError
 
     def _sign_transaction(self, transaction: Transaction) -> bytes:
@@ -323,6 +349,34 @@ class KeySigner(AccountSigner):
 
         signed = Account.sign_typed_data(self.key, full_message=dict(typed_data))
         return Signature(bytes(signed.signature))
+
+
+async def _send_when_due(client: ChainClient, raw: bytes) -> None:
+    """Send a signed transaction. Wait while the node's pool lags behind the account's last one."""
+    for pause in providers.LAG_PAUSES:
+        try:
+            await client.send_raw(raw)
+            return
+        except NodeRefused as refusal:
+            if refusal_of(refusal.reason) is not Refusal.TOO_EARLY:
+                raise
+        await asyncio.sleep(pause)
+    await client.send_raw(raw)
+
+
+async def _turns_up(client: ChainClient, tx_hash: bytes) -> bool:
+    """Whether the node shows a transaction whose answer may have been lost."""
+    with suppress(Unavailable, NodeRefused):
+        for pause in _lag_pauses(client):
+            await asyncio.sleep(pause)
+            if await client.is_known(tx_hash):
+                return True
+    return False
+
+
+def _lag_pauses(client: ChainClient) -> Sequence[float]:
+    """The pauses before each look at a transaction. The local chain's single node never lags."""
+    return (0, *providers.LAG_PAUSES) if client.is_public else (0,)
 
 
 def _entry(client: ChainClient, submission: Submission, tx_hash: bytes) -> Entry:

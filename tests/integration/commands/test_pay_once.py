@@ -4,7 +4,7 @@ import random
 import shutil
 from contextlib import closing
 from functools import partial
-from itertools import product
+from itertools import cycle, product
 from types import SimpleNamespace
 
 import pytest
@@ -191,6 +191,21 @@ def test_payment__killed_and_repeated__is_made_once(faulty_provider, pay, interf
     )
 
     assert len(events_after(event, start_block)) == 1, output
+
+
+@pytest.mark.parametrize("event", ["Waterfall.IncomeReceived"])
+@pytest.mark.parametrize("interface", ["run", "library", "console", "plugin"])
+def test_payment__answers_are_lost__succeeds_and_is_made_once(faulty_provider, pay, event):
+    """Each transaction loses its first answer, and so does every seventh other request."""
+    start_block = chain.blocks.height
+    is_lost = {True: cycle([True, False]), False: cycle([False] * 6 + [True])}
+    faulty_provider.loses = lambda method: next(is_lost[method == "eth_sendRawTransaction"])
+
+    output = pay()
+
+    assert len(events_after(event, start_block)) == 1, output
+    assert "$7.00 paid" in output or not output.strip(), output
+    assert faulty_provider.counts[502] > 2
 
 
 @pytest.mark.parametrize(

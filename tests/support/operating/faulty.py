@@ -19,6 +19,7 @@ from eth_account import Account
 import rackstream
 from rackstream.__main__ import main
 from rackstream.chain import providers, signer
+from rackstream.chain.node import ServerError
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.errors import RackstreamError
 from rackstream.kit.processes import service_environment
@@ -65,11 +66,17 @@ class Faulty(Hosted):
         self._store_key(account)
         return self._run([*shlex.split(line), "--yes", "--account", ALIAS])
 
-    def console(self, call: str, account) -> str:
+    def console(self, call: str, account, who: str = repr(ALIAS)) -> str:
         """Call a verb in `ape console`, with an account from ape's keystore."""
         self._store_key(account)
-        code = f"use({ALIAS!r}); {call.removesuffix(')')}, yes=True)"
+        code = f"use({who}); {call.removesuffix(')')}, yes=True)"
         return self._run(["ape", "console", "--network", f"ethereum:local:{self.url}", "-c", code])
+
+    def plugin(self, call: str, account) -> str:
+        """Like `console`, but the account sends through ape's own provider."""
+        return self.console(
+            call, account, f"__import__({__name__!r}, fromlist=['']).sending_account()"
+        )
 
     def library(self, call: str, account) -> str:
         """Send an order of the library, with an account of eth-account."""
@@ -141,6 +148,20 @@ class Faulty(Hosted):
         return answer
 
 
+def sending_account():
+    """Load the keystore as a plugin's account, which signs and sends in one step."""
+    from ape import accounts
+    from ape_accounts.accounts import KeyfileAccount
+
+    class SendingAccount(KeyfileAccount):
+        def call(self, transaction, **options):
+            return super().call(transaction, **options)
+
+    account = SendingAccount(keyfile_path=accounts.load(ALIAS).keyfile_path)
+    account.set_autosign(True, PASSPHRASE)
+    return account
+
+
 def _asks_for_history(wanted: dict) -> bool:
     return not wanted["topics"] and wanted.get("fromBlock") == wanted.get("toBlock")
 
@@ -164,6 +185,7 @@ if __name__ == "__main__":
     providers.LOCAL_CHAIN_ID = None
     providers.MAX_HEAD_AGE_SECONDS = 10**10
     providers.LAG_PAUSES = (0.005,) * 30
+    providers.RETRY_PAUSES = {**providers.RETRY_PAUSES, ServerError: (0.005,) * 5}
     signer.RESEND_SECONDS = 0.5
     signer.MINING_SECONDS = 20
     sys.exit(_program())

@@ -65,12 +65,14 @@ class Hosted:
     With `omits_events`, that one answers for blocks that it lacks with the events that it has. With
     `stuck_at`, both have stopped at that block. `per_second` limits requests; 0 is no limit.
     Transactions that contain `withholds` are accepted, but go into `withheld` and no further.
+    If `loses(method)` is true, the request is carried out, but its answer is HTTP 502.
     """
 
     def __init__(self, node_url: str, folder: Path) -> None:
         self.per_second = self.lag = self.stuck_at = 0
         self.omits_events = False
         self.withholds, self.withheld = None, []
+        self.loses = lambda method: False
         self.draw = random.Random()
         self.counts = Counter()
         self._node = node_url.removeprefix("http://")
@@ -168,6 +170,8 @@ class _Handler(BaseHTTPRequestHandler):
             status = 200 if hosted.admits() else 429
         if status == 200:
             answer = hosted.answer(call["method"], call["params"])
+        if status == 200 and hosted.loses(call["method"]):
+            status, answer = 502, {}
         hosted.counts[call["method"] if status == 200 else status] += 1
         content = json.dumps(answer | {"jsonrpc": "2.0", "id": call["id"]}).encode()
         self.send_response(status)

@@ -13,11 +13,13 @@ from eth_account import Account
 
 from rackstream.chain import providers, signer
 from rackstream.chain.client import ChainClient
+from rackstream.chain.node import Node
 from rackstream.chain.plan import Step
 from rackstream.chain.record.journal import FateUnknown, TransactionJournal
 from rackstream.chain.signer import KeySigner, NonceUsed, use_up_nonces, wait_until_idle
 from rackstream.deployment.network import signer_of
 from rackstream.errors import KeyRefused, NodeRefused
+from rackstream.features.shortcuts.role_play import _Impersonated
 from rackstream.types import DAY_SECONDS
 
 PAYEE = "0x" + "11" * 20
@@ -104,6 +106,43 @@ async def test_send__any_account__is_journaled_and_keeps_its_nonce(
 async def test_send__impersonated_account__is_sent_by_ape(client, new_signer):
     account = accounts.test_accounts.impersonate_account(new_signer().address)
     assert (await signer_of(account).send(client, PAYMENT)).succeeded
+
+
+async def test_send__role_played_and_the_answer_is_lost__is_sent_once(
+    client, new_signer, monkeypatch
+):
+    exchange = Node._exchange
+    statuses = [504]
+
+    async def losing(node, body):
+        status, content = await exchange(node, body)
+        return statuses.pop() if statuses and b"eth_sendTransaction" in body else status, content
+
+    monkeypatch.setattr(Node, "_exchange", losing)
+    payer = _Impersonated(new_signer().address)
+
+    assert (await payer.send(client, PAYMENT)).succeeded
+    assert not statuses
+    assert await client.nonce_of(payer.address) == 1
+
+
+@pytest.mark.parametrize(
+    "reason", ["in-flight transaction limit reached for delegated accounts", "nonce too high"]
+)
+async def test_send__pool_lags_behind_the_last_transaction__waits(
+    client, new_signer, monkeypatch, reason
+):
+    send_raw = client.send_raw
+    refusals = [NodeRefused("eth_sendRawTransaction", -32000, reason)]
+
+    async def lagging(raw):
+        if refusals:
+            raise refusals.pop()
+        return await send_raw(raw)
+
+    monkeypatch.setattr(client, "send_raw", lagging)
+
+    assert (await new_signer().send(client, PAYMENT)).succeeded
 
 
 async def test_send__apes_keystore__creates_a_contract(client, new_signer):

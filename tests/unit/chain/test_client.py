@@ -6,6 +6,7 @@ import asyncio
 import json
 import time
 from functools import partial
+from unittest.mock import AsyncMock
 
 import pytest
 from aiohttp import web
@@ -71,7 +72,7 @@ async def test_request__node_back_during_retries__succeeds(node, client, monkeyp
     async def restart(_: float) -> None:
         node.start()
 
-    monkeypatch.setattr("rackstream.chain.node.asyncio.sleep", restart)
+    monkeypatch.setattr("rackstream.chain.providers.asyncio.sleep", restart)
 
     assert (await client.block()).number == 0
 
@@ -87,7 +88,7 @@ async def test_request__restarted_with_another_chain__is_refused(node, client):
         await client.block()
 
 
-async def test_request__node_hangs__times_out_and_is_not_sent_again(monkeypatch):
+async def test_request__node_hangs__times_out_after_one_repeat(monkeypatch):
     methods = []
 
     async def exchange(_, body):
@@ -102,7 +103,35 @@ async def test_request__node_hangs__times_out_and_is_not_sent_again(monkeypatch)
     with pytest.raises(ChainTimeout, match=r"within 0\.05 seconds"):
         await client.send_raw(b"\x02")
 
-    assert methods == ["eth_chainId", "eth_sendRawTransaction"]
+    assert methods == ["eth_chainId", "eth_sendRawTransaction"] * 2
+
+
+@pytest.mark.parametrize(("status", "requests"), [(500, 6), (502, 6), (504, 6), (401, 1)])
+async def test_request__lasting_http_error__is_repeated_only_if_it_may_pass(
+    monkeypatch, status, requests
+):
+    exchange = AsyncMock(return_value=(status, b""))
+    monkeypatch.setattr(Node, "_exchange", exchange)
+    monkeypatch.setattr(asyncio, "sleep", AsyncMock())
+
+    with pytest.raises(ChainUnavailable, match=f"HTTP {status}"):
+        await ChainClient("http://127.0.0.1:1", chain_id=LOCAL_CHAIN_ID).block()
+
+    assert exchange.await_count == requests
+
+
+async def test_request__one_node_down_and_the_other_fails_once__succeeds(monkeypatch):
+    answers = iter([(502, b""), (200, b'{"result":"0x7a69"}'), (200, b'{"result":"0x7"}')])
+
+    async def exchange(node, _):
+        if node.url.endswith(":1"):
+            raise ConnectionRefusedError
+        return next(answers)
+
+    monkeypatch.setattr(Node, "_exchange", exchange)
+    client = ChainClient("http://127.0.0.1:1", "http://127.0.0.1:2", chain_id=LOCAL_CHAIN_ID)
+
+    assert await client.balance_of(ECHO) == 7
 
 
 async def test_block__unknown_number__is_refused(client):

@@ -15,6 +15,7 @@ from rackstream.chain.views import Block, Fees
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.errors import (
+    ChainTimeout,
     ContractReverted,
     NodeRefused,
 )
@@ -49,12 +50,15 @@ class StateClient(Providers):
     ) -> None:
         super().__init__(urls, chain_id, timeout_seconds, on_switch)
         self._is_following = is_following
+        if is_following:
+            # A service polls again anyway, and its callers would wait twice as long.
+            self.retry_pauses.pop(ChainTimeout, None)
         self._receipt_block = -1
         self._pinned_until = 0.0
 
     async def connect(self) -> None:
         """Check that a node serves the expected chain. Raises the errors of `check`."""
-        await self.patiently(self.check)
+        await self.patiently(self._check_nodes)
 
     async def catch_up(self) -> None:
         """Find the newest block, and never read older state from now on. Commands call this before

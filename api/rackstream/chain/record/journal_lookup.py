@@ -6,7 +6,7 @@ import asyncio
 import time
 from collections.abc import Sequence
 from contextlib import suppress
-from typing import Final
+from typing import Any, Final
 
 from rackstream.chain import providers
 from rackstream.chain.client import ChainClient
@@ -31,6 +31,17 @@ async def look_up(client: ChainClient, account: Address) -> None:
     search = _ReceiptSearch(client, account)
     journal.unresolved[account] = await search.run([e for e in entries if e.nonce < nonce])
     journal.logs[account] = [log for receipt in search.receipts.values() for log in receipt.logs]
+
+
+async def find_by_nonce(
+    client: ChainClient, account: Address, nonce: int, block: int
+) -> dict[str, Any] | None:
+    """Find the transaction that used a nonce, as raw JSON. It was signed at `block`, which is 0 if
+    that is unknown."""
+    blocks = range(block, (await client.block()).number + 1)
+    return await client.find_transaction(
+        account, nonce, blocks, max_read_blocks=_SEARCH_BLOCKS if block else 1
+    )
 
 
 class _ReceiptSearch:
@@ -86,15 +97,11 @@ class _ReceiptSearch:
 
     async def _find_by_nonce(self, entries: Sequence[Entry]) -> list[Entry]:
         """Find the hashes that the journal lacks: of an intent, or of a wallet's replacement."""
-        newest = await self._client.block()
         found = []
         for entry in entries:
             with suppress(NodeRefused):
-                transaction = await self._client.find_transaction(
-                    self._account,
-                    entry.nonce,
-                    range(entry.block, newest.number + 1),
-                    max_read_blocks=_SEARCH_BLOCKS if entry.block else 1,
+                transaction = await find_by_nonce(
+                    self._client, self._account, entry.nonce, entry.block
                 )
                 if transaction and (tx_hash := hex_bytes(transaction["hash"])) != entry.tx_hash:
                     found.append(entry._replace(tx_hash=tx_hash, confirmed_at=0))

@@ -79,7 +79,7 @@ class LocalChain:
         if not isinstance(node, ExternalNode):
             # Only `retry` may repeat a request. Otherwise it could reach a restarted node before
             # the lost transactions do.
-            client.node.attempts = 1
+            client.retry_pauses.clear()
         self.client = client
         self.node = node
         self.supervisor = supervisor

@@ -7,13 +7,14 @@ from dataclasses import dataclass, replace
 from enum import IntEnum
 
 from rackstream.chain.client import ChainClient
+from rackstream.chain.node import hex_bytes
 from rackstream.chain.plan import Plan, Step
 from rackstream.chain.platform import Platform
 from rackstream.chain.record.journal import Entry, function_of
 from rackstream.chain.sending.plans import send_plan
 from rackstream.chain.signer import AccountSigner, KeySigner, Submission
 from rackstream.domain.signing.signatures import Signer
-from rackstream.errors import KeyRefused
+from rackstream.errors import KeyRefused, NodeRefused, Unavailable
 from rackstream.features.platform.plans import mint
 from rackstream.features.shares.admissions import plan_local_admissions
 from rackstream.features.shortcuts import accounts
@@ -62,17 +63,22 @@ class _Impersonated(AccountSigner):
 
     async def _send_copy(self, client: ChainClient, submission: Submission) -> None:
         transaction = submission.transaction
-        call = self._call(submission.step) | {"gas": hex(transaction.gas_limit)}
+        # With its nonce, a repeated request cannot send the step twice.
+        fixed = {"gas": hex(transaction.gas_limit), "nonce": hex(transaction.nonce)}
+        call = self._call(submission.step) | fixed
+        block = client.newest
         await client.request("hardhat_impersonateAccount", [self.address])
         try:
-            tx_hash = await client.request("eth_sendTransaction", [call])
+            tx_hash = hex_bytes(await client.request("eth_sendTransaction", [call]))
+        except (NodeRefused, Unavailable) as error:
+            tx_hash = await self._find_sent(client, transaction, block, error)
         finally:
             await client.request("hardhat_stopImpersonatingAccount", [self.address])
         copy = Entry(
             nonce=transaction.nonce,
-            tx_hash=bytes.fromhex(tx_hash[2:]),
+            tx_hash=tx_hash,
             function=function_of(submission.step),
-            block=client.newest,
+            block=block,
         )
         submission.copies.append(copy)
 

@@ -3,6 +3,7 @@
 import json
 from dataclasses import replace
 from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import click
 import pytest
@@ -125,10 +126,19 @@ def test_send__mined_but_refused_as_a_duplicate__succeeds(
     assert sent.receipt.succeeded
 
 
-def test_send__mined_but_timed_out__says_that_it_may_have_been_sent(
-    record, deployer, holder, fail_after_mining
-):
+def test_send__mined_but_timed_out__is_looked_up(record, deployer, holder, fail_after_mining):
     fail_after_mining(ChainTimeout("eth_sendRawTransaction", 10))
+
+    record.send(deployer, mint, holder.address, usd6=1)
+
+    assert record.system().stablecoin.balanceOf(holder) == 1
+
+
+def test_send__timed_out_and_not_found__says_that_it_may_have_been_sent(
+    record, deployer, holder, monkeypatch
+):
+    timeout = ChainTimeout("eth_sendRawTransaction", 10)
+    monkeypatch.setattr(ChainClient, "send_raw", AsyncMock(side_effect=timeout))
 
     with pytest.raises(NotMined, match=r"Transaction 0x\w{64} may have been sent"):
         record.send(deployer, mint, holder.address, usd6=1)
