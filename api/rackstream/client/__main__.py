@@ -27,7 +27,7 @@ from rackstream.chain import deployments
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import InferencePayments
 from rackstream.chain.record.journal import TransactionJournal
-from rackstream.chain.sending.deposits import describe_same_deposit
+from rackstream.chain.sending.deposits import describe_same_deposit, locked_channels
 from rackstream.chain.signer import use_up_nonces, wait_until_idle
 from rackstream.client.chat import Answered, ask
 from rackstream.client.client import Balance, Client, offered_terms
@@ -267,9 +267,10 @@ async def _run_on_chain(
         if arguments.command == "session":
             await _make_session(arguments, wallet)
             return 0
+        payments = InferencePayments(client, terms.payments)
         if arguments.command == "deposit":
-            await _deposit(arguments, wallet, InferencePayments(client, terms.payments))
-        await _show(wallet)
+            await _deposit(arguments, wallet, payments)
+        await _show(wallet, payments)
     finally:
         await client.close()
     return 0
@@ -313,11 +314,14 @@ def _warn(text: str) -> None:
     print(text, file=sys.stderr)
 
 
-async def _show(wallet: Wallet) -> None:
+async def _show(wallet: Wallet, payments: InferencePayments) -> None:
     account = await wallet.account()
     print(f"{wallet.address} has {exact_dollars(account.balance_usd6)} for inference")
     if account.requested_usd6:
         print(f"  {exact_dollars(account.requested_usd6)} of it is about to be withdrawn")
+    for channel in await locked_channels(payments, wallet.address, await wallet.now()):
+        locked = exact_dollars(channel.locked_usd6)
+        print(f"  and {locked} that a gateway has locked until {utc(channel.locked_until)}")
     print(f"  and {exact_dollars(await wallet.dollars())} in its wallet")
 
 

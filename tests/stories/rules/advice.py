@@ -32,6 +32,8 @@ def check_advice(story):
                 continue
             if not is_order(notice.command):
                 read_commands.add(notice.command)
-            if (refusal := story.refusal(name, notice.command)) is not None:
+            refusal = story.refusal(name, notice.command)
+            # No service takes applications here, so the command must name the KYC provider's step.
+            if refusal is not None and not (kind == "admission" and "investor admit" in refusal):
                 detail = f"{about} `{notice.command}`: {refusal[-350:]}"
                 findings.check(False, f"advice: {kind}", detail)

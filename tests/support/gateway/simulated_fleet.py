@@ -13,12 +13,12 @@ from types import SimpleNamespace
 from typing import Any, Literal
 
 from rackstream.domain.payments.receipts import Receipt
-from rackstream.gateway.inference.cache_salts import CacheSalts
 from rackstream.gateway.inference.fleet import Choice
 from rackstream.gateway.inference.image_check import ImageCheck
 from rackstream.gateway.inference.model_info import ModelInfo
 from rackstream.gateway.inference.monitors.server_monitor import ServerMonitor
 from rackstream.gateway.inference.paid_request import PaidInference, WholeAnswer
+from rackstream.gateway.inference.prompt_privacy import CacheSalts
 from rackstream.gateway.inference.request import Endpoint, InferenceRequest
 from rackstream.gateway.inference.router import Router
 from rackstream.gateway.inference.slots import Slots

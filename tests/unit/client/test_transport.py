@@ -191,7 +191,7 @@ def test_limit__of_the_session_key__is_respected(url, gateway_double):
     with paying_client(url, voucher_channel(step_usd6=100_000)) as client:
         ask(client)
         ask(client)
-        with pytest.raises(SpendLimitReached):
+        with pytest.raises(SpendLimitReached, match=r"the key's limit of .*: use another key"):
             ask(client)
     assert 1_500 <= gateway_double.promised_usd6 <= 1_700
 

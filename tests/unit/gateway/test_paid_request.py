@@ -15,7 +15,7 @@ from rackstream.errors import (
     UpstreamFault,
     UpstreamUnavailable,
 )
-from rackstream.gateway.inference.cache_salts import CacheSalts
+from rackstream.gateway.inference.prompt_privacy import CacheSalts
 from rackstream.gateway.inference.request import Endpoint, InferenceRequest
 from tests.support.gateway.simulated_fleet import Payment, Server, SimulatedGateway, simulated
 

@@ -268,7 +268,7 @@ def test_init__cluster_of_another_operator__names_it_and_the_missing_option(file
 
 def test_samples__rejected_by_a_reporter__fail_the_check(file):
     answer = {"isReady": True, "agent": file.gpus.gpus[0].agent, "rejected": {"a": "too old"}}
-    answer |= {"failures": [], "missing": [], "unproven": []}
+    answer |= {"failures": [], "missing": [], "unproven": [], "gpus": len(file.gpus.gpus)}
     with Webhook(lambda: json.dumps(answer)) as agent:
         findings = run_check(machine.check_machine, with_only_service(file, "agent", agent))
 

@@ -36,6 +36,22 @@ def left_out_down(sheet: BalanceSheet, units: int, price_usd6: int) -> int:
 
 def sellers_risks(sheet: BalanceSheet, units: int, price_usd6: int = 0) -> list[Risk]:
     """Name the income that a price per share leaves out. Without a price, the shares are a gift."""
+    return [*_left_out(sheet, units, price_usd6), *_overdue(sheet, units, price_usd6)]
+
+
+def _overdue(sheet: BalanceSheet, units: int, price_usd6: int) -> list[Risk]:
+    paid = sheet.if_overdue_rent_comes()
+    usd6 = sheet.part_down(paid.equity_usd6 - sheet.equity_usd6, units)
+    if usd6 < CENT or price_usd6 >= paid.per_share_down:
+        return []
+    text = (
+        f"If customers pay what they owe, these shares get about {cents(usd6)} more than their"
+        " book value counts."
+    )
+    return [grave_risk(text, heading="Overdue rent goes with the shares")]
+
+
+def _left_out(sheet: BalanceSheet, units: int, price_usd6: int) -> list[Risk]:
     if usd6 := left_out_down(sheet, units, price_usd6):
         text = f"You give away {cents(usd6)} of income that these shares have already earned."
         if price_usd6:

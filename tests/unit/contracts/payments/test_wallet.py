@@ -23,7 +23,7 @@ from rackstream.client.voucher_channel import Terms
 from rackstream.client.wallet import Wallet
 from rackstream.domain.payments.api_key import ApiKey
 from rackstream.domain.payments.deposits import deposit_nonce
-from rackstream.domain.payments.vouchers import Split, pack_voucher
+from rackstream.domain.payments.vouchers import Lock, Split, pack_voucher
 from rackstream.domain.signing.codec import parse_address
 from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.domain.signing.signatures import Signer
@@ -217,6 +217,19 @@ def run_client(terms, tmp_path, monkeypatch, capsys):
         return subprocess.CompletedProcess(arguments, status, *capsys.readouterr())
 
     return run
+
+
+def test_balance_command__a_gateway_has_locked_money__names_it(run_client, owner, collector, terms):
+    key = "0x" + bytes(owner.key).hex()
+    run_client("deposit", "10", KEY=key)
+    payer, until = _address(owner), chain.pending_timestamp + 600
+    lock = Lock.signed(terms.domain, Signer(bytes(owner.key)), payer, terms.gateway, 4 * USD, until)
+    collector.payments.lock(payer, payer, 4 * USD, until, lock.signature, sender=collector.gateway)
+
+    shown = run_client("balance", KEY=key).stdout
+
+    assert "$6.000000 for inference" in shown
+    assert "$4.000000 that a gateway has locked until" in shown
 
 
 def test_deposit_command__repeated__needs_the_option_again(run_client, owner):

@@ -53,6 +53,16 @@ class Accruals:
         return debts
 
     @property
+    def written_down_usd6(self) -> int:
+        """What overdue customers owe at their latest rate, beyond the estimate `uninvoiced`."""
+        ledger = self.ledger
+        now = ledger.life.stop
+        if not ledger.overdue:
+            return 0
+        owed = sum(due.rate * max(now - due.hours.stop, 0) for due in ledger.unpaid)
+        return max(int(owed) - sum(debt.usd6 for debt in self.uninvoiced), 0)
+
+    @property
     def invoiced_until(self) -> int | None:
         """The epoch up to which the customer with the largest debt has paid."""
         largest = max(self.uninvoiced, key=lambda debt: debt.usd6, default=None)
