@@ -255,22 +255,19 @@ def test_parse_dcgm__mig_instance_repeated_for_each_pod__counts_once():
 
 
 @pytest.mark.parametrize(
-    "older", ['DCGM_FI_DEV_GPU_UTIL{UUID="a"} 1', 'DCGM_FI_PROF_GR_ENGINE_ACTIVE{UUID="a"} 0.01']
+    "other",
+    ['DCGM_FI_DEV_GPU_UTIL{UUID="a"} 1', 'DCGM_FI_PROF_GR_ENGINE_UTIL_RATIO{UUID="a"} 0.01'],
 )
-def test_parse_dcgm__an_older_name_beside_the_newer__counts(older):
+def test_parse_dcgm__another_metric_beside_the_ratio__counts(other):
     """With DCGM 4.6, the newer name is in percent."""
-    (gpu,) = parse_dcgm(f'DCGM_FI_DEV_GPU_UTIL_RATIO{{UUID="a"}} 1\n{older}').gpus
+    (gpu,) = parse_dcgm(f'DCGM_FI_DEV_GPU_UTIL_RATIO{{UUID="a"}} 1\n{other}').gpus
 
     assert gpu.busy_bps == 100
 
 
-@pytest.mark.parametrize(("labels", "invalid"), [(',pod="x"', 0), ("", 1)])
-def test_parse_dcgm__a_ratio_above_one__is_invalid_unless_it_is_a_pods_sum(labels, invalid):
-    name = "DCGM_FI_DEV_GPU_UTIL_RATIO"
-    readings = parse_dcgm(f'{name}{{UUID="a"}} 0.57\n{name}{{UUID="a"{labels}}} 1.3')
-
-    assert [gpu.busy_bps for gpu in readings.gpus] == [5_700]
-    assert len(readings.missing) == invalid
+def test_parse_dcgm__only_the_ratio__names_the_counter_to_add():
+    with pytest.raises(SourceUnavailable, match="add DCGM_FI_DEV_GPU_UTIL to the exporter's"):
+        parse_dcgm('DCGM_FI_DEV_GPU_UTIL_RATIO{UUID="a"} 1')
 
 
 def test_parse_dcgm__no_uuid__names_the_label():
@@ -283,8 +280,7 @@ def test_parse_dcgm__no_uuid__names_the_label():
 @pytest.mark.parametrize(
     "busy",
     [
-        pytest.param('DCGM_FI_DEV_GPU_UTIL_RATIO{UUID="a"} 0.97', id="DCGM 4.7"),
-        pytest.param('DCGM_FI_DEV_GPU_UTIL_RATIO{UUID="a"} 97', id="DCGM 4.6"),
+        pytest.param('DCGM_FI_DEV_GPU_UTIL{UUID="a"} 97', id="older"),
         pytest.param('DCGM_FI_PROF_GR_ENGINE_UTIL_RATIO{UUID="a"} 0.97', id="profiling"),
     ],
 )

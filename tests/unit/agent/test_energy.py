@@ -33,7 +33,8 @@ async def run_agent(counter, minutes, folder=None):
         return Readings((Reading("GPU-a", 0, counter(minute), None, 79 * (minute == 2)),))
 
     start_ms = minutes.start * MINUTE_MS
-    source = LiveSource(ScriptedMeter(show), MINUTE_MS, after_ms=start_ms - 1, health_folder=folder)
+    last_ms = start_ms - MINUTE_MS
+    source = LiveSource(ScriptedMeter(show), MINUTE_MS, after_ms=last_ms, health_folder=folder)
     found = await collect_between(source, start_ms, minutes.stop * MINUTE_MS, MINUTE_MS)
     return [collected.samples[0] for collected in found]
 
@@ -80,6 +81,29 @@ async def test_collect__after_an_agent_that_saved_no_counter__continues_its_samp
         true_energy_at(6),
         true_energy_at(7),
     ]
+
+
+async def test_collect__counters_could_not_be_saved__bills_nothing_twice(tmp_path):
+    """After the restart the GPU shows no counter, so its samples repeat the loaded value."""
+    file = tmp_path / "energy" / "counters.json"
+    samples = await run_agent(lambda minute: 1 + minute * MINUTE_MJ, range(3), tmp_path)
+    before_the_disk_was_full = file.read_bytes()
+    samples += await run_agent(lambda minute: 1 + minute * MINUTE_MJ, range(3, 8), tmp_path)
+    file.write_bytes(before_the_disk_was_full)
+
+    samples += await run_agent(lambda minute: None, range(8, 11), tmp_path)
+
+    assert billed_minutes(samples) == 7
+
+
+async def test_collect__counters_that_0_14_0_saved__continue(tmp_path):
+    (tmp_path / "energy").mkdir()
+    mark = f"[{true_energy_at(4)}, {4 * MINUTE_MS}]"
+    (tmp_path / "energy" / "counters.json").write_text(f'{{"GPU-a": [7, {mark}]}}')
+
+    (sample,) = await run_agent(true_energy_at, range(5, 6), tmp_path)
+
+    assert sample.energy_mj == 7 + MINUTE_MJ
 
 
 async def test_collect__saved_counters_are_damaged__loses_one_interval(tmp_path):

@@ -160,6 +160,29 @@ async def test_leave_out__registered_since__drops_only_the_earlier_samples(outbo
     ]
 
 
+async def test_leave_out__thousands_of_new_gpus__leave_in_one_round(open_outbox):
+    new = [gpu_id_of(f"GPU-{number}") for number in range(4_000)]
+    outbox = open_outbox(REPORTER_A, REPORTER_B, REPORTER_C)
+    outbox.append(batch_factory(5, *(Sample(gpu, 5, 0, 0, 0, 0) for gpu in [OLD_GPU, *new])), 0)
+    unregistered = tracker_for(outbox, Reporters(lacks_new_gpu, lacks_new_gpu, lacks_new_gpu))
+
+    assert await unregistered.leave_out(new[0], first_delivery(outbox))
+    assert unregistered.left_out == set(new)
+    (batch,) = undelivered(outbox, REPORTER_A)
+    assert [sample.gpu for sample in batch.samples] == [OLD_GPU]
+
+
+async def test_leave_out__gpu_replaced_since__keeps_the_samples_of_its_own_hours(outbox):
+    def lists_only_new_gpu():
+        return listing(new=SIGNER.address)
+
+    reporters = Reporters(lists_only_new_gpu, lists_only_new_gpu, lists_only_new_gpu)
+    reporters.epochs_before_registration = ("0",)
+
+    assert await tracker_for(outbox, reporters).leave_out(NEW_GPU, first_delivery(outbox))
+    assert [sample.gpu for sample in undelivered(outbox, REPORTER_A)[0].samples] == [OLD_GPU]
+
+
 async def test_leave_out__gpu_not_in_the_batch__changes_nothing(outbox):
     reporters = Reporters(lacks_new_gpu, lacks_new_gpu, lacks_new_gpu)
     assert not await tracker_for(outbox, reporters).leave_out(
@@ -176,7 +199,7 @@ async def test_leave_out__refused_by_two_reporters__is_replaced_once(outbox):
 
     assert await unregistered.leave_out(NEW_GPU, refused)
     assert await unregistered.leave_out(NEW_GPU, refused)
-    assert reporters.requests_to_each == 1
+    assert reporters.requests_to_each == 2, "for the batch's hour, and for the present"
     assert [batch.sequence for batch in undelivered(outbox, REPORTER_A)] == [4, 5, 6]
 
 
@@ -188,12 +211,13 @@ async def test_refresh__registered_in_the_next_hour__is_no_longer_left_out(outbo
 
     # The GPU is registered now, but the reporters are not asked again within the hour.
     reporters.answers = (lists_both_gpus, lists_both_gpus, lists_both_gpus)
+    reporters.requests_to_each = 0
     await unregistered.refresh(now_ms=2 * HOUR_MS - 1)
-    assert reporters.requests_to_each == 1
+    assert reporters.requests_to_each == 0
     assert unregistered.left_out == {NEW_GPU}
 
     await unregistered.refresh(now_ms=2 * HOUR_MS)
-    assert reporters.requests_to_each == 2
+    assert reporters.requests_to_each == 1
     assert unregistered.left_out == frozenset()
 
 
