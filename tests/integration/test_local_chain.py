@@ -251,6 +251,37 @@ async def test_start__checkpoint_of_an_earlier_process__chain_and_clock_go_on(
     await client.close()
 
 
+def test_start__journal_has_an_impersonated_transaction__keeps_the_earlier_blocks_and_names_it(
+    tmp_path,
+):
+    port = standing_ports(1)[0]
+    anvil = JournaledAnvil(port, tmp_path / "anvil.json", tmp_path / "log", genesis_time=GENESIS)
+    stranger, gas = "0x" + "12" * 20, hex(10**18)
+
+    def send(sender):
+        transaction = {"from": sender, "to": SOMEBODY, "value": "0x7", "data": "0x01"}
+        return rpc(port, "eth_sendTransactionSync", transaction)["transactionHash"]
+
+    anvil.start()
+    try:
+        anvil.checkpoint()
+        send(rpc(port, "eth_accounts")[0])
+        rpc(port, "anvil_setBalance", stranger, gas)
+        rpc(port, "anvil_impersonateAccount", stranger)
+        impersonated = send(stranger)
+        anvil.checkpoint()
+        anvil.stop()
+        with (tmp_path / "anvil.journal").open("a") as journal:
+            journal.write('{"number": 3, "time')
+
+        anvil.start()
+
+        assert rpc(port, "eth_getBalance", SOMEBODY, "latest") == "0x7"
+        assert anvil.recovery.lost == [impersonated]
+    finally:
+        anvil.stop()
+
+
 async def test_start__journaled_anvil_killed_twice__has_the_same_blocks(tmp_path, supervisor):
     anvil = JournaledAnvil(
         standing_ports(1)[0], tmp_path / "anvil.json", tmp_path / "anvil.log", genesis_time=GENESIS

@@ -6,6 +6,7 @@ import json
 import os
 import re
 import shlex
+from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
@@ -14,7 +15,7 @@ from rackstream.atomic_files import write_atomically
 from rackstream.chain import deployments
 from rackstream.config_files import is_damaged_json
 from rackstream.deployment.ape_project import DEFAULTS
-from rackstream.dev.localnet.anvil import Anvil, newest_block
+from rackstream.dev.localnet.anvil import newest_block
 from rackstream.dev.localnet.workspace import Workspace, clear
 from rackstream.errors import ConfigurationError
 from rackstream.types import LOCAL_CHAIN_ID
@@ -81,8 +82,7 @@ class Folder:
             if self.record.exists() and not is_damaged_json(self.record):
                 remedy = f"Run `{shlex.join(['cp', str(self.record), str(self._saved_record)])}`"
             raise ConfigurationError(
-                f"the saved chain's record {self._saved_record} is damaged or missing. {remedy},"
-                " or choose another folder"
+                f"the saved chain's record {self._saved_record} is damaged or missing. {remedy}"
             )
         if not self._saved_record.exists() and self.record.exists():
             raise ConfigurationError(
@@ -95,7 +95,7 @@ class Folder:
                 newest_block(self.chain)
             except (OSError, ValueError):
                 raise ConfigurationError(
-                    f"the saved chain {self.chain} is damaged. Restore it, or choose another folder"
+                    f"the saved chain {self.chain} is damaged. Restore it from a backup"
                 ) from None
             write_atomically(self.record, saved)
             return
@@ -103,11 +103,12 @@ class Folder:
         write_atomically(self._saved_record, _NEVER_SAVED)
         self.record.unlink(missing_ok=True)
 
-    def save(self, anvil: Anvil) -> None:
+    def save(self, checkpoint: Callable[[], None]) -> None:
         # The record is read first, so that it names no contract that the checkpoint lacks.
         record = self.record.read_bytes()
-        anvil.checkpoint()
-        write_atomically(self._saved_record, record)
+        checkpoint()
+        if record != self._saved_record.read_bytes():
+            write_atomically(self._saved_record, record)
 
     def write_console_files(self, chain_url: str) -> None:
         """Make `ape console` in this folder reach the chain. The user's own files are kept."""

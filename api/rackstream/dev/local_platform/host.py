@@ -145,7 +145,7 @@ def _serve(socket: Connection, parent: int, ending: ExitStack) -> None:
     while os.getppid() == parent:
         if not socket.poll(_IDLE_SECONDS):
             system.release_if_due()
-            system.save_if_due()
+            system.compact_if_due()
             continue
         method, arguments = socket.recv()
         try:

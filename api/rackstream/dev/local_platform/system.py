@@ -25,8 +25,10 @@ from rackstream.deployment.anvil_installation import ensure_anvil
 from rackstream.dev.local_platform import contracts, oracle_page, selling
 from rackstream.dev.local_platform.folder import Folder, gateway_port
 from rackstream.dev.local_platform.options import NOT_SAVED, Options
+from rackstream.dev.local_platform.saving import ChainSaver, recovery_note
 from rackstream.dev.localnet import dev_accounts
-from rackstream.dev.localnet.anvil import Anvil, NodeGone, RpcRefused, rpc
+from rackstream.dev.localnet.anvil import Anvil, rpc
+from rackstream.dev.localnet.journaled_anvil import JournaledAnvil
 from rackstream.dev.localnet.launcher import Launcher
 from rackstream.dev.localnet.local_chain import ExternalNode
 from rackstream.dev.localnet.postgres import ExternalPostgres
@@ -61,7 +63,6 @@ from rackstream.types import LOCAL_CHAIN_ID, ClusterId
 _Value = TypeVar("_Value")
 
 _POLL_MS: Final = 50
-_SAVE_SECONDS: Final = 10
 _RELEASE_SECONDS: Final = 10
 _KEPT_STATES: Final = 500
 """Anvil keeps the states of this many blocks in memory. It would write older ones to disk."""
@@ -109,10 +110,8 @@ class LocalSystem:
         self._toy_ports: dict[ClusterId, int] = {}
         self._web = WebOptions(_pages_port(options), self._workspace.state / "documents")
         self._branches: list[_BranchPoint] = []
-        self._saved_block = ""
-        self._save_at = 0.0
+        self._saver: ChainSaver | None = None
         self._release_at = time.monotonic() + _RELEASE_SECONDS
-        self._has_failed_to_save = False
 
     def start(self) -> None:
         # Edited contracts are compiled first, so that an error in them leaves nothing half started.
@@ -128,8 +127,10 @@ class LocalSystem:
                 self._on_chain(
                     lambda actors: chain_mark.save(self.records(), actors.platform.client)
                 )
-            self._save()
-        self._ending.callback(self._stop)
+                self._folder.save(self._node.checkpoint)
+        if isinstance(self._node, JournaledAnvil):
+            self._keep_saving(self._node)
+        self._ending.callback(self._stop_services)
         self._databases = ExternalPostgres(self._postgres.url("postgres"), "local", _TEMPLATE)
         if isinstance(self._node, Anvil):
             self._snapshot = rpc(self._node.port, "evm_snapshot")
@@ -141,6 +142,8 @@ class LocalSystem:
         connection = Connection([self._node.url], LOCAL_CHAIN_ID, str(self._folder.records))
         port = self._ports["readings"]
         app = oracle_page.create_app(connection, port, self._reporters, _say)
+        if self._saver is not None:
+            app.middleware("http")(self._saver.save_before_answering)
         self._ending.enter_context(serving_in_thread(app, listen(HOST, port)))
         self._folder.write_console_files(self._node.url)
 
@@ -309,33 +312,19 @@ class LocalSystem:
             _say(f"warning: instalments could not be released: {error}")
         self._release_at = time.monotonic() + _RELEASE_SECONDS
 
-    def save_if_due(self) -> None:
-        if self._options.folder is not None and time.monotonic() > self._save_at:
-            self._save()
+    def compact_if_due(self) -> None:
+        if self._saver is not None:
+            self._saver.compact_if_due()
 
-    def _save(self) -> None:
-        if not isinstance(self._node, Anvil):
-            return
-        began = time.monotonic()
-        try:
-            block = rpc(self._node.port, "eth_getBlockByNumber", "latest", False)["hash"]
-            if block != self._saved_block:
-                self._folder.save(self._node)
-            self._saved_block = block
-            self._has_failed_to_save = False
-        except (NodeGone, RpcRefused, OSError) as error:
-            _say(f"warning: the local chain was not saved: {error}")
-            self._has_failed_to_save = True
-        # Anvil writes its whole history each time, which must not take most of a long chain's time.
-        took = time.monotonic() - began
-        self._save_at = began + max(_SAVE_SECONDS, 20 * took)
+    def _keep_saving(self, anvil: JournaledAnvil) -> None:
+        saver = self._saver = ChainSaver(anvil, self._folder, _say)
 
-    def _stop(self) -> None:
-        self._stop_services()
-        if self._options.folder is not None:
-            self._save()
-            if self._has_failed_to_save:
+        def finish() -> None:
+            if not saver.finish():
                 raise SystemExit(NOT_SAVED)
+
+        self._ending.callback(finish)
+        self._ending.enter_context(saver.following())
 
     def _stop_services(self) -> None:
         while self._running:
@@ -350,13 +339,17 @@ class LocalSystem:
         ensure_anvil(_say)
         self._folder.prepare()
         log = self._workspace.logs / "anvil.log"
-        anvil = Anvil(self._ports["chain"], self._folder.chain, log, genesis_time=int(time.time()))
+        kind = Anvil if self._options.folder is None else JournaledAnvil
+        anvil = kind(self._ports["chain"], self._folder.chain, log, genesis_time=int(time.time()))
+        anvil.variables = {}
         anvil.options = ["--prune-history", str(_KEPT_STATES)]
         if self._options.long_run:
             # Anvil hashes its whole state for every block, except on a fork.
             fork = ["--fork-url", self._start_empty_chain(), "--no-storage-caching"]
             anvil.options = ["--prune-history", str(_LONG_RUN_STATES), *fork]
         self._supervisor.start(anvil)
+        if isinstance(anvil, JournaledAnvil) and anvil.recovery is not None:
+            _say(recovery_note(anvil.recovery))
         return anvil
 
     def _start_empty_chain(self) -> str:

@@ -193,10 +193,13 @@ class Anvil:
             self._save()
 
     def _save(self) -> None:
-        dump = bytes.fromhex(rpc(self.port, "anvil_dumpState")[2:])
-        content = gzip.decompress(dump) if dump[:2] == b"\x1f\x8b" else dump
+        content = self._dump()
         self._state.parent.mkdir(parents=True, exist_ok=True)
         write_atomically(self._state, content)
+
+    def _dump(self) -> bytes:
+        dump = bytes.fromhex(rpc(self.port, "anvil_dumpState")[2:])
+        return gzip.decompress(dump) if dump[:2] == b"\x1f\x8b" else dump
 
     def is_alive(self) -> bool:
         return self._program.is_alive()
