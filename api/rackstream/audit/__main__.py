@@ -1,7 +1,7 @@
 """`rackstream audit`: recomputes the figures of the chain, reporters and gateways, to check them.
 
 The exit status is 0 if every check that could run passed, and 1 if a check found a mismatch. It is
-2 if the audit could not run.
+2 if the audit could not run, or stopped early.
 """
 
 from __future__ import annotations
@@ -119,7 +119,7 @@ def main() -> int:
         _print(text_of(result, is_full=arguments.all))
     if result.of(Outcome.DIFFERS):
         return 1
-    return 0 if result.of(Outcome.AGREES) else 2
+    return 0 if result.agrees else 2
 
 
 def _print(text: str) -> None:

@@ -64,10 +64,10 @@ class CrossChecks(EventReader):
             Epoch(event.fields["epoch"]): ClusterFigures.unpack(event.fields["figures"])
             async for event in events
         }
-        return await self.metered(cluster_id, final, to)
+        return await self.metered(cluster_id, final)
 
     async def metered(
-        self, cluster_id: ClusterId, final: Mapping[Epoch, ClusterFigures], to: int
+        self, cluster_id: ClusterId, final: Mapping[Epoch, ClusterFigures]
     ) -> list[MeteredHour]:
         """Return each hour's metrics with the GPU power limits of that hour, oldest hour first."""
         hours: list[MeteredHour] = []
@@ -75,7 +75,7 @@ class CrossChecks(EventReader):
         from_epoch = 0
         for epoch in sorted(final, reverse=True):
             if spec is None or epoch < from_epoch:
-                spec, from_epoch = await self._registry.spec_at(cluster_id, epoch, block=to)
+                spec, from_epoch = await self._registry.spec_at(cluster_id, epoch)
             watts = spec.gpu_max_power_watts, spec.gpu_idle_power_watts
             hours.append(MeteredHour(epoch, final[epoch], *watts))
         return hours[::-1]

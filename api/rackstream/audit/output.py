@@ -53,7 +53,9 @@ def _lines(result: AuditResult, is_full: bool) -> Iterator[str]:
     yield ""
     if result.of(Outcome.DIFFERS):
         yield "Something does not agree: see above."
-    elif result.of(Outcome.AGREES):
+    elif result.has_stopped_early:
+        yield 'The audit has failed: it stopped early. See "Not checked" above.'
+    elif result.agrees:
         if unchecked := len(result.of(Outcome.UNCHECKED)):
             yield f"The audit is incomplete: {counted(unchecked, 'item')} could not be checked."
         yield "Everything that could be checked agrees."

@@ -319,6 +319,22 @@ class NodeWithoutOldEvents(ChainClient):
         yield  # makes it an iterator
 
 
+def test_main__node_fails_midway__has_status_2_and_does_not_agree(run_audit, monkeypatch, capsys):
+    async def fail(*_):
+        raise EventsUnavailable("node.example", 1, "history pruned")
+
+    monkeypatch.setattr("rackstream.audit.checks.reports.read_disputes", fail)
+
+    assert run_audit() == 2
+    assert "it stopped early" in capsys.readouterr().out.splitlines()[-1]
+    assert run_audit("--json") == 2
+    assert json.loads(capsys.readouterr().out)["agrees"] is False
+
+
+def test_main__no_reporter_answers__has_status_2(run_audit):
+    assert run_audit("--reporter", "http://127.0.0.1:9") == 2
+
+
 async def test_run__node_without_old_events__lists_each_section_with_the_reason(
     scenario, open_share
 ):

@@ -46,9 +46,10 @@ async def test_refresh__same_set_id_on_another_fork__reads_its_reporters(
 async def test_refresh__reporter_is_replaced__it_holds_samples_for_three_hours(
     watch, oracle, oracle_admin, holder, other_holder
 ):
-    for reporter in (holder, other_holder):
-        oracle.setReporters([reporter], sender=oracle_admin)
-        await watch.refresh()
+    """The watch has not seen the change, as after a restart."""
+    oracle.setReporters([holder], sender=oracle_admin)
+    chain.mine(deltatime=3_600)
+    oracle.setReporters([other_holder], sender=oracle_admin)
 
     chain.mine(deltatime=2 * 3_600)
     assert (await watch.refresh()).sample_holders == (other_holder.address, holder.address)

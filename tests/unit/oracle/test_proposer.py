@@ -171,7 +171,7 @@ async def test_run_once__set_changes_while_peers_sign__needs_the_quorum_of_the_o
 
 async def test_run_once__has_just_replaced_the_only_reporter__asks_it_for_samples():
     new, old = SEVEN_SIGNERS[:2]
-    watch = Watch(replace(snapshot_of([new], SET_ID), left_at={old.address: NOW - 600}))
+    watch = Watch(replace(snapshot_of([new], SET_ID), former_reporters=(old.address,)))
     predecessor = SigningPeer(old, watch, watch.snapshot)
     proposer = proposer_with(new, watch, AgreementsDouble(), peers=[predecessor])
     proposer.report_signer.promised_in = _nothing

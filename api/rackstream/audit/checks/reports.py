@@ -339,7 +339,7 @@ class ReportCheck:
     async def _recompute(
         self, cluster_id: ClusterId, epoch: Epoch, hour: ReportedHour
     ) -> RecomputedHour:
-        spec, _ = await self._registry.spec_at(cluster_id, epoch, block=self._to.number)
+        spec, _ = await self._registry.spec_at(cluster_id, epoch)
         work = ClusterHour(
             cluster_id=cluster_id,
             epoch=epoch,

@@ -91,6 +91,12 @@ class SampleSource:
     def is_empty(self) -> bool:
         return self._folder is None and self.archive is None and not self._reporters
 
+    @property
+    def has_failed(self) -> bool:
+        """Whether the archive, or every reporter, has stopped answering."""
+        are_all_silent = bool(self._silent) and self._silent.keys() == set(self._reporters)
+        return are_all_silent or bool(self._archive_failure)
+
     async def close(self) -> None:
         await self._client.aclose()
 

@@ -11,6 +11,7 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from typing import Final
 
 from rackstream.chain.platform import Platform
+from rackstream.chain.reporter_sets import ReporterSets
 from rackstream.chain.views import ClusterSpec
 from rackstream.domain.attestation.admission import Claim, Listing, contested, relisted, standing
 from rackstream.domain.attestation.promise import split_name
@@ -28,36 +29,16 @@ class ChipHistory:
     """Reads and caches the reporter sets and GPU listings of past epochs."""
 
     def __init__(self, platform: Platform, roster_of: RosterOf) -> None:
-        self._client = platform.client
-        self._oracle = platform.oracle
         self._registry = platform.registry
-        self._first_block = platform.block_of("MetricsOracle")
         self._roster_of = roster_of
-        self._sets: list[tuple[int, Sequence[Address]]] = []
-        self._newest_set_id: int | None = None
+        self._sets = ReporterSets(platform)
         self._specs: dict[tuple[ClusterId, int], tuple[ClusterSpec, int]] = {}
         self._listings: dict[ClusterId, tuple[int, Mapping[GpuId, Listing]]] = {}
-        self._reading_sets = asyncio.Lock()
         self._reading_listings = asyncio.Lock()
 
     async def reporter_sets(self, epoch: Epoch, newest_set_id: int) -> list[Sequence[Address]]:
         """Return the sets of reporters that were in force at some time in `epoch`."""
-        async with self._reading_sets:
-            if newest_set_id != self._newest_set_id:
-                events = await self._oracle.events(
-                    ["ReportersChanged"], from_block=self._first_block
-                )
-                self._sets = [
-                    ((await self._client.block(it.log.block_number)).time, it.fields["reporters"])
-                    for it in events
-                ] or [(0, await self._oracle.reporters())]
-                self._newest_set_id = newest_set_id
-        ends = [since for since, _ in self._sets[1:]] + [epoch_end(epoch)]
-        return [
-            reporters
-            for (since, reporters), until in zip(self._sets, ends, strict=True)
-            if since < epoch_end(epoch) and until > epoch_start(epoch)
-        ]
+        return await self._sets.between(epoch_start(epoch), epoch_end(epoch), newest_set_id)
 
     async def spec(self, cluster_id: ClusterId, epoch: int) -> tuple[ClusterSpec, int]:
         """Return the specification in force in `epoch`, and the epoch when it took effect."""

@@ -174,7 +174,7 @@ class PayerReader:
         leases = book.leases_in(cluster_id)
         earned = [*payments, *unsettled_rent(leases, measured, epoch_at(block.time))]
         ledger = _ledger(cluster, block, measured, parties.rent(earned, prepaid))
-        hours = await CrossChecks(platform).metered(cluster_id, measured, block.number)
+        hours = await CrossChecks(platform).metered(cluster_id, measured)
         related = (relation.account for relation in parties.relations)
         return Payers(
             reading=reading,

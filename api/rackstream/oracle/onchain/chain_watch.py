@@ -5,13 +5,14 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Final, TypeVar
 
 from cachetools import FIFOCache
 
 from rackstream.chain.batches import read_together
 from rackstream.chain.platform import Platform
+from rackstream.chain.reporter_sets import ReporterSets
 from rackstream.chain.views import Block, Cluster, ClusterSpec, ClusterStatus
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.errors import ChainUnavailable, RackstreamError, Unavailable, UnknownCluster
@@ -31,20 +32,20 @@ _Value = TypeVar("_Value")
 
 @dataclass(frozen=True, slots=True)
 class ChainSnapshot:
-    """The reporters, and each cluster's next epoch to report, as of one block. `left_at` has the
-    reporters that have just left the set, with the Unix time at which that was noticed."""
+    """The reporters, and each cluster's next epoch to report, as of one block.
+    `former_reporters` have left the set so recently that they hold samples of unreported hours."""
 
     block: Block
     reporter_set_id: int
     reporters: tuple[Address, ...]
     cluster_count: int
     next_epochs: Mapping[ClusterId, Epoch]
-    left_at: Mapping[Address, int] = field(default_factory=dict)
+    former_reporters: tuple[Address, ...] = ()
 
     @property
     def sample_holders(self) -> tuple[Address, ...]:
         """The reporters to ask for samples. Only the old set has those from before a change."""
-        return (*self.reporters, *self.left_at)
+        return (*self.reporters, *self.former_reporters)
 
 
 class ChainWatch:
@@ -54,6 +55,7 @@ class ChainWatch:
         self.client = platform.client
         self.oracle = platform.oracle
         self.registry = platform.registry
+        self._sets = ReporterSets(platform)
         self._snapshot: ChainSnapshot | None = None
         self.failure: RackstreamError | None = None
         """The error of the last refresh; None if it succeeded."""
@@ -174,19 +176,17 @@ class ChainWatch:
             reporters=tuple(reporters),
             cluster_count=count,
             next_epochs=measured,
-            left_at=_just_left(previous, reporters, block.time) if previous else {},
+            former_reporters=await self._former_reporters(set_id, reporters, block.time),
         )
 
-
-def _just_left(
-    previous: ChainSnapshot, reporters: Collection[Address], now: int
-) -> dict[Address, int]:
-    left_at = {**previous.left_at, **dict.fromkeys(previous.reporters, now)}
-    return {
-        reporter: at
-        for reporter, at in left_at.items()
-        if reporter not in reporters and now < at + _HAND_OVER_SECONDS
-    }
+    async def _former_reporters(
+        self, set_id: int, reporters: Collection[Address], now: int
+    ) -> tuple[Address, ...]:
+        if set_id <= 1:
+            return ()
+        sets = await self._sets.between(now - _HAND_OVER_SECONDS, now + 1, set_id)
+        recent = dict.fromkeys(reporter for members in sets for reporter in members)
+        return tuple(reporter for reporter in recent if reporter not in reporters)
 
 
 class NewestBlockClock:
