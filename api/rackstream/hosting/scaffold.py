@@ -131,7 +131,7 @@ class _Chain:
     wei_per_gas: int
     deployment: Deployment
     gpu_model: str | None
-    max_watts: int | None
+    rating: posted_readings.Rating | None
     apply_url: str | None
     operators: Sequence[Address]
 
@@ -197,7 +197,7 @@ async def create(path: Path, answers: Answers, say: Callable[[str], None]) -> No
         path, answers, chain, owner=owner, offers="owned" in (described or ()), say=say
     )
     if answers.push:
-        say(posted_readings.describe_posting(config.read(path), chain.max_watts))
+        say(posted_readings.describe_posting(config.read(path), chain.rating))
 
 
 def _read_cluster_file(path: Path, found: Hardware | None) -> dict[str, Any]:
@@ -281,7 +281,7 @@ def _create_node(
     say(node_steps())
     say("If this machine replaces a node, use `--replace-node OLD node.json` instead.")
     if answers.push:
-        say(posted_readings.describe_posting(config.read(path), chain.max_watts))
+        say(posted_readings.describe_posting(config.read(path), chain.rating))
 
 
 async def _ask_chain(answers: Answers, folder: Path, say: Callable[[str], None]) -> _Chain:
@@ -301,13 +301,15 @@ async def _ask_chain(answers: Answers, folder: Path, say: Callable[[str], None])
     platform = await open_platform(connection, check, say)
     try:
         gpu_model = None
-        max_watts = None
+        rating = None
         operators = []
         if cluster_id := answers.cluster_id:
             await platform.cluster(cluster_id)
             spec = await spec_at(platform, cluster_id, UINT32_MAX)
             gpu_model = text_of(bytes(spec["gpuModel"]))
-            max_watts = int(spec["gpuMaxPowerWatts"])
+            rating = posted_readings.Rating(
+                int(spec["gpuIdlePowerWatts"]), int(spec["gpuMaxPowerWatts"])
+            )
             operators = await members_of(platform, roles.over(roles.OPERATOR, cluster_id))
         elif platform.deployment.find("ClusterRegistry") is not None:
             cluster_id = await platform.registry.cluster_count() + 1
@@ -318,7 +320,7 @@ async def _ask_chain(answers: Answers, folder: Path, say: Callable[[str], None])
             wei_per_gas=await gas.wei_per_gas(platform.client),
             deployment=platform.deployment,
             gpu_model=gpu_model,
-            max_watts=max_watts,
+            rating=rating,
             apply_url=apply_url,
             operators=operators,
         )
@@ -334,7 +336,7 @@ async def _find_gpus(answers: Answers, chain: _Chain, say: Callable[[str], None]
         say("warning: this cluster is attested, so each node needs an agent: `init --as node`.")
     try:
         if answers.push:
-            found = posted_readings.declared_gpus(answers.push, chain.max_watts)
+            found = posted_readings.declared_gpus(answers.push, chain.rating)
         else:
             found = await hardware.find(source)
     except hardware.NoDriver as error:

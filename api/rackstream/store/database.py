@@ -56,7 +56,7 @@ from rackstream.types import Address, Digest
 
 MIGRATIONS: Final = Path(__file__).with_name("migrations")
 
-HEAD: Final = "0027"
+HEAD: Final = "0028"
 """The revision number of the newest migration."""
 
 POOL_SIZE: Final = 8

@@ -93,6 +93,7 @@ from rackstream.web import (
 from rackstream.web.api import ApiPaths, create_api
 from rackstream.web.errors import crashed_page, failed_page, refused_page
 from rackstream.web.machine.gpu_map import GpuMapReader
+from rackstream.web.machine.modelled_energy import ModelledEnergyReader
 from rackstream.web.machine.node_states import NodeStateReader
 from rackstream.web.operator_page import DueCallReader
 from rackstream.web.overviews import Overviews
@@ -257,6 +258,7 @@ def _operation_readers(
         DueCallReader(platform),
         ReceiptReader(platform),
         BalanceTurns(),
+        ModelledEnergyReader(platform.reporters),
     ]
     if settings.reporters or settings.platform_url:
         reporter_urls = settings.reporters or directory.reporter_urls

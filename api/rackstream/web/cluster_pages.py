@@ -34,6 +34,7 @@ from rackstream.web.endings import read_ending
 from rackstream.web.history import cluster_history
 from rackstream.web.machine.gpu_map import MAX_GPUS, GpuMapReader
 from rackstream.web.machine.hours import HOURS, ZOOMS
+from rackstream.web.machine.modelled_energy import ModelledEnergyReader
 from rackstream.web.records import cautious_price_usd6, read_record
 
 OFFERINGS_A_PAGE: Final = 50
@@ -75,6 +76,9 @@ async def get_cluster(
         trouble = trouble.in_default_since(past.defaults[-1].start)
     reporters = site.find(GpuMapReader)
     prospectus, documents = await _documents(site, found, offering)
+    modelled = None
+    if last_final := found.reports.meters.epoch:
+        modelled = await site.get(ModelledEnergyReader).read(number, last_final, reading.block.time)
     return site.page(
         "cluster.html",
         reading=reading,
@@ -95,6 +99,7 @@ async def get_cluster(
         forecasts=list(section.found.forecast_documents) if section else [],
         documents=documents,
         gpu_map=reporters and await reporters.read(found, reading.block.time),
+        modelled=modelled,
         max_mapped_gpus=reporters and MAX_GPUS,
         record=await read_record(site, reading, past, price_usd6=price_usd6, span=span),
         trend_bps=past and past.rent_trend_bps,

@@ -96,6 +96,10 @@ class PackedBatch(NamedTuple):
     def samples_root(self) -> Digest:
         return Digest(self.packed[ROOT_AT : ROOT_AT + 32])
 
+    @property
+    def energy_source(self) -> EnergySource:
+        return EnergySource(self.packed[ROOT_AT - 1])
+
     def received(self, at_ms: int) -> bytes:
         """Return a copy of `packed` whose arrival time is `at_ms`."""
         packed = self.packed

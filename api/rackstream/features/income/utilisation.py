@@ -20,7 +20,7 @@ UTILISATION_COLUMN: Final = f"utilisation\n{RECENT_HOURS} hours"
 
 
 class Utilisation(NamedTuple):
-    """The GPU time of up to `RECENT_HOURS` final hours."""
+    """The GPU time of some final hours."""
 
     busy_gpu_seconds: int
     contracted_gpu_seconds: int

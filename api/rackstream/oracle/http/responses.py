@@ -70,9 +70,14 @@ def series(
             "from": start,
             "to": end,
             "step": step,
+            "total": figures(_sum_of([point.figures for point in points])),
             "points": [_point(point) for point in points],
         }
     )
+
+
+def _sum_of(parts: Sequence[Totals]) -> Totals:
+    return Totals(*(sum(getattr(part, name) for part in parts) for name in Totals._fields))
 
 
 def _point(point: Point) -> dict[str, object]:

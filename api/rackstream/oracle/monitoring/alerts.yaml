@@ -142,8 +142,8 @@ groups:
           runbook: api/rackstream/oracle/README.md#rackstreambatchesrefused
       - alert: RackstreamAgentsSilent
         expr: >-
-          max by (job) (rate(rackstream_samples_total[30m])) == 0
-        for: 15m
+          max by (job) (rate(rackstream_samples_total[65m])) == 0
+        for: 5m
         labels: {severity: page}
         annotations:
           summary: No agent sends samples to any reporter

@@ -23,6 +23,7 @@ from rackstream.oracle.samples.manifests import Manifests
 from rackstream.store.agreements import AgreementStore
 from rackstream.store.posted_reports import CountedEpoch, PostedReport, ReportStore
 from rackstream.store.samples.batches import BatchStore
+from rackstream.store.samples.modelled_hours import ModelledHourStore
 from rackstream.types import UINT32_MAX, Address, ClusterId, Digest, Epoch, GpuId, Signature
 
 
@@ -95,6 +96,7 @@ class ReportQueries:
     batches: BatchStore
     agreements: AgreementStore
     reports: ReportStore
+    modelled_hours: ModelledHourStore
     report_domain: Eip712Domain
 
     async def clusters(self, offset: int, limit: int) -> tuple[int, list[ClusterOverview]]:
@@ -150,6 +152,11 @@ class ReportQueries:
             gpus=gpus,
             agents=agents,
         )
+
+    async def modelled_energy(self, cluster_id: ClusterId) -> list[range]:
+        """List the runs of epochs with modelled energy. Raises UnknownCluster or Unavailable."""
+        await self.watch.cluster(cluster_id)
+        return await self.modelled_hours.runs(cluster_id)
 
     async def report(self, cluster_id: ClusterId, epoch: Epoch) -> ClusterReportDetail:
         """Look up a cluster's posted report for an epoch, with its signatures and Merkle proof.

@@ -23,7 +23,7 @@ from rackstream.store.connection import WatchedConnection
 from rackstream.store.database import Database
 from rackstream.store.driver import driver, fetch
 from rackstream.store.samples.batches import packed_row
-from rackstream.types import ClusterId, Epoch
+from rackstream.types import ClusterId, EnergySource, Epoch
 
 AgentKey = tuple[ClusterId, bytes]
 """The key of an agent, made of its cluster's id and its address."""
@@ -50,6 +50,11 @@ select * from unnest(
 )
 on conflict (cluster_id, agent) do update set runs = excluded.runs, forgotten = excluded.forgotten,
     through_ms = excluded.through_ms, epoch = excluded.epoch, load = excluded.load
+"""
+
+_MARK_MODELLED: Final = """
+insert into modelled_hours (cluster_id, epoch)
+select * from unnest(%b::bigint[], %b::bigint[]) on conflict do nothing
 """
 
 _COPY: Final = """
@@ -101,6 +106,7 @@ class Commit:
         self.agents: dict[AgentKey, AgentState] = {}
         self._rows: list[tuple[object, ...]] = []
         self._changed: set[AgentKey] = set()
+        self._modelled_hours: set[tuple[ClusterId, int]] = set()
 
     async def lock(self, keys: Collection[AgentKey], create: Collection[AgentKey]) -> None:
         """Lock these agents' rows. Missing rows are created for the agents in `create`."""
@@ -144,6 +150,8 @@ class Commit:
         key = batch.cluster_id, batch.account
         self.agents[key].sequences.add(batch.sequence, batch.through_ms)
         self._changed.add(key)
+        if batch.energy_source is EnergySource.MODELLED:
+            self._modelled_hours.update((batch.cluster_id, epoch) for epoch in batch.gpus)
         times = (batch.first_at_ms, batch.last_at_ms) if batch.sample_count else (None, None)
         self._rows.append(
             (
@@ -180,6 +188,9 @@ class Commit:
                 (*key, known.pack(), known.forgotten, known.through_ms, state.epoch, state.load)
             )
         await self._connection.execute(_UPDATE, _transposed(rows))
+        if self._modelled_hours:
+            hours = _transposed(sorted(self._modelled_hours))
+            await self._connection.execute(_MARK_MODELLED, hours)
 
 
 class CommitStore:

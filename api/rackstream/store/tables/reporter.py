@@ -193,6 +193,14 @@ epoch_sums: Final = Table(
     Column("periods", JSONB, nullable=False),
 )
 
+# The hours that have a batch whose energy is modelled.
+modelled_hours: Final = Table(
+    "modelled_hours",
+    metadata,
+    Column("cluster_id", BigInteger, primary_key=True),
+    Column("epoch", BigInteger, primary_key=True),
+)
+
 # Proposals made, signed or received.
 proposals: Final = Table(
     "proposals",
