@@ -3,6 +3,7 @@
     samples/cluster=<id>/epoch=<epoch>/<shard>.parquet    see `parquet`
     proposals/<root>.json                                 as GET /v1/peer/proposals/{root}
     gpus/<root>.json                                      as GET /v1/clusters/{id}/gpus?root={root}
+    replaced/<sha256>/<name>                              the earlier content of a file that changed
 
 An `Archive` object can be pickled, so that other processes can read the files directly.
 """
@@ -11,12 +12,13 @@ from __future__ import annotations
 
 import os
 from dataclasses import dataclass
+from hashlib import sha256
 from importlib.util import find_spec
 from pathlib import Path
 from typing import Protocol
 
 from rackstream.domain.signing.codec import to_hex
-from rackstream.errors import ArchiveUnavailable, ConfigurationError
+from rackstream.errors import ArchiveDamaged, ArchiveUnavailable, ConfigurationError
 from rackstream.types import ClusterId, Epoch
 
 
@@ -27,7 +29,7 @@ class Archive(Protocol):
         """A file's content; None if there is no such file."""
 
     def write(self, name: str, content: bytes) -> None:
-        """Create or replace a file, atomically and durably."""
+        """Create or replace a file, atomically and durably. To keep its content, use `put`."""
 
     def delete(self, name: str) -> None:
         """Delete a file, if it exists."""
@@ -43,6 +45,20 @@ def proposal_name(root: bytes) -> str:
 
 def gpus_name(root: bytes) -> str:
     return f"gpus/{to_hex(root)}.json"
+
+
+def put(archive: Archive, name: str, content: bytes) -> None:
+    """Write a file. If it exists with other content, first copy that to `replaced/`, because it may
+    exist nowhere else. Raises ArchiveUnavailable."""
+    earlier = archive.read(name)
+    if earlier == content:
+        return
+    if earlier is not None:
+        copy = f"replaced/{sha256(earlier).hexdigest()}/{name}"
+        archive.write(copy, earlier)
+        if archive.read(copy) != earlier:
+            raise ArchiveDamaged(copy, "it differs from what was written")
+    archive.write(name, content)
 
 
 def open_archive(location: str, keys: tuple[str, str] | None = None) -> Archive:

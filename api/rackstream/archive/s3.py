@@ -20,6 +20,14 @@ from rackstream.errors import ArchiveUnavailable, ConfigurationError
 _CONNECT_SECONDS: Final = 5
 _SILENCE_SECONDS: Final = 30
 
+_MISSING_FILE: Final = "NoSuchKey"
+"""A missing bucket and a wrong endpoint have the status 404 too, so only this code counts."""
+
+_REMEDIES: Final = {
+    "NoSuchBucket": "create the bucket, or correct its name",
+    "InvalidObjectState": "the file is in cold storage: have the store retrieve it",
+}
+
 
 @dataclass(frozen=True, slots=True)
 class Bucket:
@@ -62,7 +70,7 @@ class Bucket:
             try:
                 return bytes(store.get_object(**self._place(name))["Body"].read())
             except ClientError as error:
-                if _status_of(error) != HTTPStatus.NOT_FOUND:
+                if _code_of(error) != _MISSING_FILE:
                     raise
         return None
 
@@ -76,7 +84,7 @@ class Bucket:
                 store.delete_object(**self._place(name))
             except ClientError as error:
                 # Amazon answers 204 for a missing file, Google 404.
-                if _status_of(error) != HTTPStatus.NOT_FOUND:
+                if _code_of(error) != _MISSING_FILE:
                     raise
 
     def _place(self, name: str) -> dict[str, str]:
@@ -88,15 +96,19 @@ class Bucket:
         try:
             yield _client(self)
         except (BotoCoreError, ClientError, ValueError) as error:  # ValueError: a bad endpoint
-            is_refused = (
-                isinstance(error, ClientError) and _status_of(error) == HTTPStatus.FORBIDDEN
-            )
-            remedy = f" (check the keys: this needs {rights})" if is_refused else ""
-            raise ArchiveUnavailable(f"the archive is not available: {error}{remedy}") from error
+            remedy = _remedy(error, rights) if isinstance(error, ClientError) else None
+            advice = f" ({remedy})" if remedy else ""
+            raise ArchiveUnavailable(f"the archive is not available: {error}{advice}") from error
 
 
-def _status_of(error: ClientError) -> int:
-    return int(error.response["ResponseMetadata"]["HTTPStatusCode"])
+def _code_of(error: ClientError) -> str:
+    return str(error.response.get("Error", {}).get("Code"))
+
+
+def _remedy(error: ClientError, rights: str) -> str | None:
+    is_refused = error.response["ResponseMetadata"]["HTTPStatusCode"] == HTTPStatus.FORBIDDEN
+    default = f"check the keys: this needs {rights}" if is_refused else None
+    return _REMEDIES.get(_code_of(error), default)
 
 
 @cache

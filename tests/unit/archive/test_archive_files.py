@@ -31,7 +31,7 @@ def test_write_shard__blocks_and_rows__every_batch_is_read_back(tmp_path):
 
     written = parquet.write_shard(archive, FILE_NAME, THREE_STORED_BATCHES, SECOND_IS_USED)
 
-    block = parquet.read_block(archive, FILE_NAME, written)
+    block = parquet.read_block(archive, FILE_NAME, written.checksum)
     assert [found.signed for found in batches_in(StoredBatches([block]))] == BATCHES
     assert parquet.used_batches(FILE_NAME, archive.read(FILE_NAME)) == PACKED_BATCHES[1]
     row = pq.read_table(tmp_path / FILE_NAME).to_pylist()[1]
@@ -43,9 +43,47 @@ def test_write_shard__blocks_and_rows__every_batch_is_read_back(tmp_path):
 def test_write_shard__store_keeps_an_older_file__is_refused(tmp_path, monkeypatch):
     archive = Folder(tmp_path)
     parquet.write_shard(archive, FILE_NAME, StoredBatches((), PACKED_BATCHES[0]), SECOND_IS_USED)
-    monkeypatch.setattr(Folder, "write", lambda *_: None)
+    write = Folder.write
+    monkeypatch.setattr(
+        Folder, "write", lambda self, name, content: name == FILE_NAME or write(self, name, content)
+    )
     with pytest.raises(ArchiveDamaged, match="samples read back differ"):
         parquet.write_shard(archive, FILE_NAME, THREE_STORED_BATCHES, SECOND_IS_USED)
+
+
+def test_write_shard__restored_database_has_fewer_batches__leaves_the_file_as_it_is(tmp_path):
+    """A newer backup has the file's checksum, so not a byte may change."""
+    archive = Folder(tmp_path)
+    first = parquet.write_shard(archive, FILE_NAME, THREE_STORED_BATCHES, SECOND_IS_USED)
+    restored = StoredBatches((), PACKED_BATCHES[0])
+
+    assert parquet.write_shard(archive, FILE_NAME, restored, Selection(b"")) == first
+    assert not (tmp_path / "replaced").exists()
+
+
+def test_write_shard__file_and_database_each_lack_a_batch__keeps_all_and_the_marks(tmp_path):
+    archive = Folder(tmp_path)
+    archived = StoredBatches((), PACKED_BATCHES[0] + PACKED_BATCHES[1])
+    parquet.write_shard(archive, FILE_NAME, archived, SECOND_IS_USED)
+    restored = StoredBatches((), PACKED_BATCHES[0] + PACKED_BATCHES[2])
+
+    written = parquet.write_shard(archive, FILE_NAME, restored, Selection(b""))
+
+    block = parquet.read_block(archive, FILE_NAME, written.checksum)
+    assert [found.signed for found in batches_in(StoredBatches([block]))] == BATCHES
+    assert written.sample_count == sum(len(signed.batch.samples) for signed in BATCHES)
+    assert parquet.used_batches(FILE_NAME, archive.read(FILE_NAME)) == PACKED_BATCHES[1]
+
+
+def test_write_shard__damaged_file__keeps_a_copy_of_it(tmp_path):
+    archive = Folder(tmp_path)
+    archive.write(FILE_NAME, b"half a file")
+
+    parquet.write_shard(archive, FILE_NAME, THREE_STORED_BATCHES, SECOND_IS_USED)
+
+    (copy,) = tmp_path.glob(f"replaced/*/{FILE_NAME}")
+    assert copy.read_bytes() == b"half a file"
+    assert parquet.used_batches(FILE_NAME, archive.read(FILE_NAME)) == PACKED_BATCHES[1]
 
 
 def test_used_batches__any_byte_changed__raises_no_other_error_than_damaged(tmp_path):

@@ -10,7 +10,7 @@ from rackstream.errors import ArchiveUnavailable
 
 
 class Store(BaseHTTPRequestHandler):
-    """Rejects Amazon's newer checksums, and answers `missing_status` for an unknown file."""
+    """Rejects Amazon's newer checksums, and answers with `error` for an unknown file."""
 
     def answer(self, status, content=b""):
         self.send_response(status)
@@ -27,10 +27,14 @@ class Store(BaseHTTPRequestHandler):
 
     def do_GET(self):
         content = self.server.files.get(self.path)
-        self.answer(200 if content else self.server.missing_status, content or b"")
+        return self.answer(200, content) if content else self.refuse()
 
     def do_DELETE(self):
-        self.answer(204 if self.server.files.pop(self.path, None) else 404)
+        return self.answer(204) if self.server.files.pop(self.path, None) else self.refuse()
+
+    def refuse(self):
+        status, code = self.server.error
+        self.answer(status, f"<Error><Code>{code}</Code></Error>".encode())
 
     def log_message(self, *_):
         """Quiet."""
@@ -39,7 +43,8 @@ class Store(BaseHTTPRequestHandler):
 @pytest.fixture
 def store():
     with HTTPServer(("127.0.0.1", 0), Store) as server:
-        server.files, server.missing_status = {}, 404
+        server.files = {}
+        server.error = 404, "NoSuchKey"
         url = f"s3://bucket/prefix?endpoint=http://127.0.0.1:{server.server_port}"
         server.archive = open_archive(url, ("id", "secret"))
         Thread(target=server.serve_forever, args=(0.01,)).start()
@@ -58,10 +63,21 @@ def test_bucket__store_without_new_checksums__writes_reads_and_leaves_nothing(st
     assert store.archive.read("samples/7.parquet") is None
 
 
-def test_read__missing_file_and_no_right_to_list__names_that_right(store):
-    store.missing_status = 403
-    with pytest.raises(ArchiveUnavailable, match="s3:ListBucket"):
+@pytest.mark.parametrize(
+    ("status", "code", "remedy"),
+    [(403, "AccessDenied", "s3:ListBucket"), (403, "InvalidObjectState", "cold storage")],
+)
+def test_read__refused__names_the_remedy(store, status, code, remedy):
+    store.error = status, code
+    with pytest.raises(ArchiveUnavailable, match=remedy):
         store.archive.read("samples/7.parquet")
+
+
+@pytest.mark.parametrize("action", ["read", "delete"])
+def test_bucket__missing__is_an_error_and_no_missing_file(store, action):
+    store.error = 404, "NoSuchBucket"
+    with pytest.raises(ArchiveUnavailable, match="create the bucket"):
+        getattr(store.archive, action)("samples/7.parquet")
 
 
 def test_read__endpoint_that_botocore_rejects__is_a_typed_error():

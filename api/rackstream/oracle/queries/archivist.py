@@ -6,7 +6,8 @@ Both jobs start at the oldest hour, and stop at the first that is not final. To 
 2. For each shard, write the batches as a file, read it back and compare.
 3. In one database transaction, record the file and delete the batches.
 
-After a failure, the batches are still in the database, and the next attempt replaces the file.
+After a failure, the batches are still in the database, and the next attempt completes the file.
+A restored database archives its hours again, which never takes a batch out of a file.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from typing import Final
 
 import structlog
 
-from rackstream.archive.files import Archive, gpus_name, proposal_name, shard_name
+from rackstream.archive.files import Archive, gpus_name, proposal_name, put, shard_name
 from rackstream.chain.leases.book import LeaseReader
 from rackstream.clock import Clock
 from rackstream.concurrency import map_concurrently
@@ -144,11 +145,11 @@ class Archivist:
         cluster_id = counted.cluster_id
         proposal = await self.agreements.proposal(counted.root)
         if proposal is not None:
-            await asyncio.to_thread(archive.write, proposal_name(counted.root), proposal)
+            await asyncio.to_thread(put, archive, proposal_name(counted.root), proposal)
         root = Digest((await self.watch.spec(cluster_id, counted.epoch)).gpu_set_root)
         if self._written_manifests.get(cluster_id) != root:
             manifest = await self.manifests.text(cluster_id, root)
-            await asyncio.to_thread(archive.write, gpus_name(root), manifest)
+            await asyncio.to_thread(put, archive, gpus_name(root), manifest)
             self._written_manifests[cluster_id] = root
 
     async def _move_shards(self, counted: CountedEpoch, archive: Archive) -> None:
@@ -173,11 +174,14 @@ class Archivist:
                     "batch_roots", cluster_id, epoch, shard=shard, root=root
                 )
             name = shard_name(cluster_id, epoch, shard)
-            checksum = await self.workers.run(
+            written = await self.workers.run(
                 gpus, write_shard, archive, name, stored, Selection(used or b"")
             )
             file = ArchivedShard(
-                epoch=epoch, shard=shard, sample_count=counts.get(shard, 0), checksum=checksum
+                epoch=epoch,
+                shard=shard,
+                sample_count=written.sample_count,
+                checksum=written.checksum,
             )
             await self.history.replace_by_file(cluster_id, file, removable.get(shard, 0))
 
