@@ -12,6 +12,7 @@ import httpx
 
 from rackstream.errors import InvalidInput
 from rackstream.limited_http import AsyncLimitedClient
+from rackstream.notify.recipients import recording, track_recipients
 from rackstream.redaction import redacted
 
 _TIMEOUT_SECONDS: Final = 30
@@ -43,17 +44,24 @@ class Destination:
             service.overflow_mode = OverflowMode.SPLIT
         self.id = sha256(url.strip().encode()).hexdigest()[:12]
         self.name = f"notification URL {number} ({service.service_name})"
+        track_recipients(service, self.id)
         self._apprise = Apprise(service, asset=asset)
 
-    def send(self, title: str, text: str, tone: str) -> str | None:
-        """Send a message. Return the reason if it was not delivered. This blocks."""
-        result = self._apprise.notify(
-            title=_plain(title),
-            body="\n".join(map(_plain, text.splitlines())),
-            notify_type=tone,
-            body_format="text",
-            timeout=_TIMEOUT_SECONDS,
-        )
+    def send(
+        self, title: str, text: str, tone: str, received_by: list[str] | None = None
+    ) -> str | None:
+        """Send a message. Return the reason if a recipient still lacks it. This blocks.
+
+        `received_by` records who has the message. Pass the same list again to reach only the rest.
+        """
+        with recording([] if received_by is None else received_by):
+            result = self._apprise.notify(
+                title=_plain(title),
+                body="\n".join(map(_plain, text.splitlines())),
+                notify_type=tone,
+                body_format="text",
+                timeout=_TIMEOUT_SECONDS,
+            )
         with result:
             return None if result else _reason(" ".join(entry.message for entry in result.logs()))
 

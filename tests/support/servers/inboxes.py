@@ -55,15 +55,24 @@ class _Handler(BaseHTTPRequestHandler):
 
 
 @contextmanager
-def mailbox():
-    """Yields the URL, and the list of received mails."""
+def mailbox(refused=()):
+    """Yields the URL, and the list of received mails. The server knows no address in `refused`."""
     from aiosmtpd.controller import Controller
 
     mails = []
 
     class Handler:
+        async def handle_RCPT(self, _server, _session, envelope, address, _options):
+            if address in refused:
+                return "550 No such user"
+            envelope.rcpt_tos.append(address)
+            return "250 OK"
+
         async def handle_DATA(self, _server, _session, envelope):
-            mails.append(email.message_from_bytes(envelope.content, policy=email.policy.default))
+            for address in envelope.rcpt_tos:
+                mail = email.message_from_bytes(envelope.content, policy=email.policy.default)
+                mail["Delivered-To"] = address
+                mails.append(mail)
             return "250 OK"
 
     (port,) = standing_ports(1)

@@ -1,6 +1,7 @@
 """When alarms become messages, with a real webhook and a real SMTP server."""
 
 import asyncio
+import json
 from dataclasses import replace
 
 import pytest
@@ -121,6 +122,39 @@ def test_deliver__one_destination_fails__retries_only_that_one(
 
     assert webhook.titles == [mail["Subject"] for mail in mails] == ["Cluster 1: Vote"]
     assert "s3cret" not in str(capfd.readouterr()) + caplog.text + (tmp_path / "state").read_text()
+
+
+@pytest.mark.parametrize("field", [",", "&cc=", "&bcc="])
+def test_deliver__one_address_of_a_url_is_dead__each_gets_each_message_once(
+    check_at, tmp_path, field
+):
+    titles = [f"Notice {number}" for number in range(5)]
+    alarms = [Alarm(id=title, message=Message(title, "Text", "info")) for title in titles]
+    refused = {"gone@example.test"}
+
+    def titles_for(name):
+        return sorted(mail["Subject"] for mail in mails if mail["Delivered-To"].startswith(name))
+
+    with mailbox(refused) as (url, mails):
+        urls = [f"{url}{field}gone@example.test"]
+        assert not any(check_at(now, *alarms, urls=urls) for now in range(3))
+        assert titles_for("me@") == titles
+        refused.clear()
+        assert check_at(3, *alarms, urls=urls)
+
+    assert titles_for("me@") == titles_for("gone@") == titles
+    assert "example.test" not in (tmp_path / "state").read_text()
+
+
+def test_deliver__state_of_an_earlier_release__sends_only_what_was_due(check_at, webhook, tmp_path):
+    received = {
+        "message": ["Sent", "Text", "info"],
+        "received_by": [Destination(webhook.url, 1).id],
+    }
+    refused = {"message": ["Due", "Text", "info"], "received_by": [], "was_refused": True}
+    (tmp_path / "state").write_text(json.dumps({"first": received, "second": refused}))
+    assert check_at(0, checked=())
+    assert webhook.titles == ["Due"]
 
 
 @pytest.mark.parametrize("name", ["damaged", "no-folder/state"])
