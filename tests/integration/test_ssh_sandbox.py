@@ -43,12 +43,12 @@ class Sandbox:
     def key(self, name):
         return parse_ssh_key((self.folder / f"{name}.pub").read_bytes())
 
-    def hook(self, action, key_of=None, **changes):
+    def hook(self, action, *options, key_of=None, **changes):
         """Returns its error message."""
         key = key_of and self.key(key_of).line
         grant = {"leaseId": 1, "sshKey": key, "gpus": [], "host": f"node:{self.port}"} | changes
-        command = (sys.executable, "-m", "rackstream.access.ssh_sandbox", self.folder, action)
-        done = run(*command, input=json.dumps(grant))
+        command = (sys.executable, "-m", "rackstream.access.ssh_sandbox", *options)
+        done = run(*command, self.folder, action, input=json.dumps(grant))
         assert bool(done.returncode) == bool(done.stderr)
         return done.stderr
 
@@ -124,6 +124,26 @@ def test_close__with_a_job_and_files__leaves_nothing_to_the_next_holder(sandbox)
     assert "Connection refused" in sandbox.ssh("mira", "true")
     sandbox.hook("open", key_of="noah")
     assert sandbox.ssh("noah", "ls -a") == ".\n..\n"
+
+
+HOLD_40_MB = "python3 -c 'import time; held = b\"x\" * 40_000_000; time.sleep(600)'"
+
+
+@pytest.mark.parametrize(
+    "job",
+    [
+        f"for job in 1 2 3; do {HOLD_40_MB} & done; wait",
+        "head -c 60M /dev/zero | tee /tmp/file > /dev/shm/file; sleep 600",
+    ],
+    ids=["processes", "files"],
+)
+def test_open__jobs_together_exceed_the_memory__ends_them_and_keeps_the_home(sandbox, job):
+    assert sandbox.hook("open", "--mb-per-gpu=100", key_of="mira") == ""
+
+    sandbox.ssh("mira", f"echo weights > model; {job}")
+
+    said = sandbox.ssh("mira", "cat /etc/motd model; ls /tmp")
+    assert said.endswith("all jobs were ended, as they used over 100 MB.\nweights\n")
 
 
 def test_extend__with_a_running_job__keeps_it_until_the_stay_ends(sandbox):

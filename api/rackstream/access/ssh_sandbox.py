@@ -1,6 +1,6 @@
 """An example hook: one SSH server for each lease, in a sandbox. Needs bubblewrap and OpenSSH.
 
-    python -m rackstream.access.ssh_sandbox FOLDER open|close
+    python -m rackstream.access.ssh_sandbox [--mb-per-gpu MB] FOLDER open|close
 
 The lessee logs in as `lessee`, and sees only `/usr`, a home folder, the leased GPUs and the lease's
 own processes. The sandbox has no network. A supervisor process outside it listens on 127.0.0.1, at
@@ -8,6 +8,8 @@ the port in the lease's host (`name:port`), and forwards connections through a U
 
 `open` starts the sandbox, or restarts it if its key, GPUs or port have changed. `close` kills its
 processes and deletes its files. If root runs this hook, the sandbox runs as the user `nobody`.
+
+The supervisor also measures the sandbox's memory, and restarts a sandbox that exceeds its limit.
 """
 
 from __future__ import annotations
@@ -19,21 +21,32 @@ import json
 import os
 import pwd
 import re
+import shutil
 import signal
 import socket
 import subprocess
 import sys
+import time
+from asyncio.subprocess import Process
 from collections.abc import Collection
 from contextlib import closing, suppress
 from pathlib import Path
 from typing import Any, Final
 
+import psutil
+
 _SSHD: Final = "/usr/sbin/sshd"
 _DRIVER: Final = Path("/proc/driver/nvidia/gpus")
+_MB: Final = 10**6
+_LEASED_PERCENT: Final = 80
+"""By default, the lessees of all GPUs together get this part of the machine's memory."""
+_MIN_MB: Final = 100
+_MEASURE_SECONDS: Final = 0.25
 
 _ETC: Final = {
     "passwd": "lessee:*:1000:1000::/home/lessee:/bin/bash\n",
     "group": "lessee:x:1000:\n",
+    "motd": "",
     "sshd_config": """\
 HostKey /etc/host_key
 AuthorizedKeysFile /etc/authorized_keys
@@ -58,12 +71,20 @@ def main() -> None:
     parser = argparse.ArgumentParser(description="Opens or closes the lease on standard input.")
     parser.add_argument("folder", type=Path, help="for the leases' files")
     parser.add_argument("action", choices=["open", "close"])
+    parser.add_argument(
+        "--mb-per-gpu",
+        type=int,
+        default=_default_mb_per_gpu(),
+        help="a lessee's main memory for each leased GPU (default here: %(default)s)",
+    )
     arguments = parser.parse_args()
+    if arguments.mb_per_gpu < _MIN_MB:
+        parser.error(f"--mb-per-gpu is {arguments.mb_per_gpu}, but must be at least {_MIN_MB}")
     grant = json.load(sys.stdin)
     folder = arguments.folder.resolve() / f"lease-{int(grant['leaseId'])}"
     try:
         if arguments.action == "open":
-            _open(folder, grant)
+            _open(folder, grant, arguments.mb_per_gpu * max(len(grant["gpus"]), 1))
         elif folder.exists():
             _stop(folder)
             # The lessee may have left folders that are read-only, or too deep for `rmtree`.
@@ -73,7 +94,12 @@ def main() -> None:
         sys.exit(f"{folder}: {error}")
 
 
-def _open(folder: Path, grant: dict[str, Any]) -> None:
+def _default_mb_per_gpu() -> int:
+    gpus = max(len(list(_DRIVER.glob("*/information"))), 1)
+    return int(psutil.virtual_memory().total) * _LEASED_PERCENT // 100 // gpus // _MB
+
+
+def _open(folder: Path, grant: dict[str, Any], limit_mb: int) -> None:
     wanted = json.dumps([grant["sshKey"], grant["gpus"], grant["host"]])
     running = folder / "running.json"
     if _supervisor(folder) and running.exists() and running.read_text() == wanted:
@@ -86,7 +112,7 @@ def _open(folder: Path, grant: dict[str, Any]) -> None:
     if not port.isdecimal() or not 0 < int(port) < 2**16:
         raise ValueError(f"the lease's host {grant['host']!r} does not end with a port")
     _prepare(folder, grant["sshKey"])
-    _start(folder, int(port), gpu_devices(grant["gpus"]))
+    _start(folder, int(port), gpu_devices(grant["gpus"]), limit_mb)
     running.write_text(wanted)
 
 
@@ -142,7 +168,7 @@ def _bubblewrap(folder: Path, devices: Collection[str]) -> list[str]:
     return [*command, "/usr/bin/python3", "-I", "-c", _ACCEPT]
 
 
-def _start(folder: Path, port: int, devices: Collection[str]) -> None:
+def _start(folder: Path, port: int, devices: Collection[str], limit_mb: int) -> None:
     """Start a supervisor in the background, and wait until the SSH server answers."""
     with socket.create_server(("127.0.0.1", port)) as public, (folder / "pid").open("w") as lock:
         # The supervisor inherits the lock, and holds it for as long as it lives.
@@ -155,7 +181,7 @@ def _start(folder: Path, port: int, devices: Collection[str]) -> None:
             with Path("log").open("w") as log:
                 for stream in (sys.stdout, sys.stderr):
                     os.dup2(log.fileno(), stream.fileno())
-            asyncio.run(_supervise(public, _bubblewrap(folder, devices)))
+            asyncio.run(_supervise(public, _bubblewrap(folder, devices), limit_mb))
             sys.exit()
     with suppress(OSError), socket.create_connection(("127.0.0.1", port), timeout=30) as probe:
         if probe.recv(4) == b"SSH-":
@@ -164,14 +190,74 @@ def _start(folder: Path, port: int, devices: Collection[str]) -> None:
     raise OSError(f"the SSH server did not start: {(folder / 'log').read_text().strip()}")
 
 
-async def _supervise(public: socket.socket, command: list[str]) -> None:
-    with socket.create_server("socket", family=socket.AF_UNIX) as private:
-        sandbox = await asyncio.create_subprocess_exec(
-            *command, stdin=private.fileno(), env={}, **_unprivileged()
-        )
-    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, sandbox.kill)
-    with closing(await asyncio.start_server(_relay, sock=public)):
-        await sandbox.wait()
+async def _supervise(public: socket.socket, command: list[str], limit_mb: int) -> None:
+    """Run the sandbox until SIGTERM. Restart it whenever it exceeds its memory limit."""
+    stop = asyncio.Event()
+    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stop.set)
+    with (
+        socket.create_server("socket", family=socket.AF_UNIX) as private,
+        closing(await asyncio.start_server(_relay, sock=public)),
+    ):
+        while True:
+            sandbox = await asyncio.create_subprocess_exec(
+                *command, stdin=private.fileno(), env={}, **_unprivileged()
+            )
+            try:
+                has_exceeded = await _watch_memory(sandbox, limit_mb, stop)
+            finally:
+                with suppress(ProcessLookupError):
+                    sandbox.kill()
+                await sandbox.wait()
+            if not has_exceeded:
+                return
+            notice = f"{time.ctime()}: all jobs were ended, as they used over {limit_mb:,} MB."
+            print(notice, flush=True)
+            with suppress(OSError):
+                await asyncio.to_thread(Path("etc/motd").write_text, f"{notice}\n")
+
+
+async def _watch_memory(sandbox: Process, limit_mb: int, stop: asyncio.Event) -> bool:
+    """Return True once the sandbox exceeds its limit, or False once it ends or must stop."""
+    while sandbox.returncode is None and not stop.is_set():
+        if await asyncio.to_thread(_exceeds, sandbox.pid, limit_mb * _MB):
+            return True
+        with suppress(TimeoutError):
+            await asyncio.wait_for(stop.wait(), _MEASURE_SECONDS)
+    return False
+
+
+def _exceeds(pid: int, limit_bytes: int) -> bool:
+    """Whether the processes below bubblewrap, and their files in memory, exceed a limit."""
+    try:
+        init, *others = psutil.Process(pid).children(recursive=True)
+    except (psutil.NoSuchProcess, ValueError):
+        return False
+    # Until the sandbox is built, its first process is alone, and sees the machine's files.
+    if not others:
+        return False
+    left = limit_bytes - _file_bytes(init.pid)
+    # Exact figures are slow to get. The quick ones count a shared page in each of its processes.
+    return all(
+        sum(_process_bytes(process.pid, is_exact=is_exact) for process in others) > left
+        for is_exact in (False, True)
+    )
+
+
+def _file_bytes(pid: int) -> int:
+    """The size of the files in the sandbox's three file systems in memory."""
+    with suppress(OSError):
+        return sum(shutil.disk_usage(f"/proc/{pid}/root/{top}").used for top in ("", "dev", "tmp"))
+    return 0
+
+
+def _process_bytes(pid: int, *, is_exact: bool) -> int:
+    """A process's memory, without the pages that the kernel can read from disk again."""
+    for name in ("smaps_rollup", "status") if is_exact else ("status",):
+        with suppress(OSError):
+            text = Path(f"/proc/{pid}/{name}").read_bytes()
+            if found := re.findall(rb"(?m)^(?:Rss|Pss_)(?:Anon|Shmem):\s+(\d+) kB", text):
+                return 1_024 * sum(map(int, found))
+    return 0
 
 
 async def _relay(from_client: asyncio.StreamReader, to_client: asyncio.StreamWriter) -> None:
