@@ -71,8 +71,11 @@ CLOSE_SECONDS: Final = 120
 """After an epoch ends, reporters wait this long for agents to declare their samples complete."""
 
 DISPUTE_WINDOW_SECONDS: Final = 3_600
-"""The dispute window of new deployments. Contracts before release 0.4.0 need a window below two
-hours. With a longer one, their metrics become stale before the next metrics are final."""
+"""The dispute window of new deployments with test money. Contracts before release 0.4.0 need one
+below two hours. With a longer one, their metrics become stale before the next metrics are final."""
+
+REAL_MONEY_DISPUTE_WINDOW_SECONDS: Final = 6 * 3_600
+"""With real money, a stop of the chain for some hours must not make false metrics final."""
 
 ROUND_SECONDS: Final = 60
 """The length of a round. If no report is agreed in a round, the next reporter proposes one."""

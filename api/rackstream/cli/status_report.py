@@ -116,7 +116,8 @@ async def _read_oracle(platform: Platform) -> Oracle:
     keys = await platform.oracle.reporters()
     registered = [] if reporters.members else await ever_registered(platform)
     quorum = await platform.oracle.quorum() if keys else 0
-    return Oracle(keys, quorum, reporters.dispute_window_seconds, next_step(reporters, registered))
+    step = next_step(reporters, registered, await platform.advised_dispute_window_seconds())
+    return Oracle(keys, quorum, reporters.dispute_window_seconds, step)
 
 
 async def _read_cluster(platform: Platform, cluster_id: int) -> ClusterRow:

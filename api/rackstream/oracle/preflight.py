@@ -49,7 +49,6 @@ from rackstream.store.database import Database
 from rackstream.store.gpu_sets import GpuSetStore
 from rackstream.store.samples.batches import BatchStore
 from rackstream.types import (
-    DISPUTE_WINDOW_SECONDS,
     SILENT_AFTER_SECONDS,
     ZERO_DIGEST,
     Address,
@@ -161,7 +160,7 @@ async def _on_chain(setup: Setup, client: ChainClient) -> AsyncIterator[Finding]
             oracle, oracle_domain(setup.settings.chain_id, oracle.address)
         ),
         "reporter": lambda: _registration(oracle, setup.account),
-        "disputes": lambda: _dispute_window(oracle),
+        "disputes": lambda: _dispute_window(platform),
         "balance": lambda: host_checks.balance(
             setup.settings,
             client,
@@ -190,14 +189,15 @@ async def _registration(oracle: MetricsOracle, account: Address) -> Finding:
     )
 
 
-async def _dispute_window(oracle: MetricsOracle) -> Finding:
-    seconds = await oracle.dispute_window_seconds()
+async def _dispute_window(platform: Platform) -> Finding:
+    seconds = await platform.oracle.dispute_window_seconds()
     if seconds:
         return good("disputes", f"metrics can be disputed for {seconds:,} s")
+    advised = await platform.advised_dispute_window_seconds()
     return noted(
         "disputes",
         "the dispute window is 0 s: metrics are final at once and cannot be disputed. The oracle's"
-        f" admin runs `rackstream dispute set-window {DISPUTE_WINDOW_SECONDS}`",
+        f" admin runs `rackstream dispute set-window {advised}`",
     )
 
 

@@ -27,7 +27,7 @@ from rackstream.domain.terms import grave_risk
 from rackstream.errors import ContractReverted, DeploymentError, UndecodableAnswer
 from rackstream.formatting import counted, duration
 from rackstream.option_names import option, switch
-from rackstream.types import DISPUTE_WINDOW_SECONDS, LOCAL_CHAIN_ID, Address
+from rackstream.types import LOCAL_CHAIN_ID, Address
 
 ROLES: Final = {
     "registrar": roles.REGISTRAR_ROLE,
@@ -137,13 +137,15 @@ async def deploy(
     platform: Platform,
     sender: Address,
     holders: RoleHolders,
-    dispute_window_seconds: int = DISPUTE_WINDOW_SECONDS,
+    dispute_window_seconds: int | None = None,
 ) -> Plan:
     """Plan the deployment of the next missing contract or, if none is missing, the role grants.
 
-    `dispute_window_seconds` applies only to a new deployment. Raises DeploymentError if roles are
-    missing and `sender` is not the admin.
+    `dispute_window_seconds` applies only to a new deployment; its default depends on the money.
+    Raises DeploymentError if roles are missing and `sender` is not the admin.
     """
+    if dispute_window_seconds is None:
+        dispute_window_seconds = await platform.advised_dispute_window_seconds()
     missing = missing_contracts(platform)
     terms = _terms(platform, holders, dispute_window_seconds)
     is_admin = True

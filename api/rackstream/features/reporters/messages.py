@@ -18,7 +18,7 @@ from rackstream.features.reporters.reader import (
     ReporterSet,
 )
 from rackstream.formatting import counted, one_line, price, utc
-from rackstream.types import DISPUTE_WINDOW_SECONDS, Address
+from rackstream.types import Address
 
 _STATES: Final = {
     DisputeState.OPEN: "challenged by",
@@ -72,14 +72,16 @@ def describe_set(reporters: ReporterSet) -> Iterator[str]:
     yield f"dispute window: {reporters.dispute_window_seconds:,} s"
 
 
-def next_step(reporters: ReporterSet, registered: Sequence[Address]) -> str | None:
+def next_step(
+    reporters: ReporterSet, registered: Sequence[Address], advised_window_seconds: int
+) -> str | None:
     """Describe what is still needed to set up reporting and disputes; None if nothing is."""
     if reporters.members:
         if reporters.dispute_window_seconds:
             return None
         return (
             "Metrics are final at once and cannot be disputed: the oracle admin sets a window with"
-            f" `rackstream dispute set-window {DISPUTE_WINDOW_SECONDS}`."
+            f" `rackstream dispute set-window {advised_window_seconds}`."
         )
     if reporters.scheduled:
         return (

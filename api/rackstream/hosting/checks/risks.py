@@ -10,11 +10,10 @@ from rackstream.features.platform.known_issues import single_admin_risk
 from rackstream.features.platform.reader import RoleReader
 from rackstream.hosting.config import Config
 from rackstream.service.preflight.findings import Finding, noted, unchecked
-from rackstream.types import DISPUTE_WINDOW_SECONDS
 
 _SHORT_WINDOW: Final = (
-    "if the chain stops for an hour, false metrics can become final. The oracle admin can allow"
-    " six hours for disputes: `rackstream dispute set-window 21600`"
+    "a short stop of the chain can make false metrics final. The oracle admin can allow more time"
+    " for disputes: `rackstream dispute set-window {}`"
 )
 
 
@@ -25,8 +24,9 @@ async def check_risks(_config: Config, platform: Platform) -> list[Finding]:
     try:
         if await RoleReader(platform).has_single_key_admin(await platform.client.block()):
             found.append(noted("admin", single_admin_risk(platform)))
-        if await platform.oracle.dispute_window_seconds() <= DISPUTE_WINDOW_SECONDS:
-            found.append(noted("disputes", _SHORT_WINDOW))
+        advised = await platform.advised_dispute_window_seconds()
+        if await platform.oracle.dispute_window_seconds() < advised:
+            found.append(noted("disputes", _SHORT_WINDOW.format(advised)))
     except (RackstreamError, OSError) as error:
         found.append(unchecked("admin", f"is not checked: {error}"))
     return found
