@@ -19,6 +19,7 @@ from rackstream.domain.signing.codec import address_bytes
 from rackstream.errors import ConfigurationError
 from rackstream.kit.processes import ProcessFailure, Supervisor, signals_deferred
 from rackstream.store.embedded import EmbeddedPostgres
+from rackstream.store.postgres_programs import CannotRun
 from rackstream.types import Address
 
 # After a crash the server refuses to start until its old processes have ended.
@@ -28,7 +29,7 @@ _UNCOMPRESSED_SAMPLES: Final = "alter table if exists batches alter packed set s
 
 
 class DatabaseFailure(ProcessFailure):
-    """The server does not start."""
+    """The server does not work even after a new start."""
 
 
 class Postgres:
@@ -42,6 +43,8 @@ class Postgres:
         self._pid: int | None = None
 
     def start(self) -> None:
+        """Start the server unless it runs, and wait until it takes a connection."""
+        was_running = self._server.is_running
         deadline = Deadline(_RECOVERY_SECONDS)
         while True:
             try:
@@ -49,10 +52,18 @@ class Postgres:
                 self._server.url("postgres")
                 self._pid = self._server.pid
                 return
+            except CannotRun as error:
+                raise ProcessFailure(error.message) from error
             except (ConfigurationError, OSError, psycopg.Error) as error:
-                if deadline.has_passed() or isinstance(error, PermissionError):
+                if not (deadline.has_passed() or isinstance(error, PermissionError)):
+                    time.sleep(0.25)
+                elif was_running and isinstance(error, psycopg.Error):
+                    raise ProcessFailure(
+                        f"the database takes no connection: {error}\nIt needs a restart: stop"
+                        " `rackstream serve` if it runs, and start it again"
+                    ) from error
+                else:
                     raise DatabaseFailure(f"the database does not start: {error}") from error
-                time.sleep(0.25)
 
     @contextmanager
     def starting(
@@ -105,9 +116,9 @@ class Postgres:
     @contextmanager
     def running(self) -> Iterator[Postgres]:
         """Run the server during the `with` block. If it was running before, leave it running."""
-        was_running = self.has_process
-        self.start()
+        was_running = self._server.is_running
         try:
+            self.start()
             yield self
         finally:
             if not was_running:

@@ -45,7 +45,6 @@ def _memory_folder() -> Path | None:
 
 @pytest.fixture(scope="session")
 def postgres() -> Iterator[Postgres]:
-    # Not below pytest's folder, which only its owner may enter: root's server is another user.
     with (
         TemporaryDirectory(prefix="rackstream-postgres-", dir=_memory_folder()) as folder,
         # Tests kill processes, never the machine: what they commit need not reach the disk.

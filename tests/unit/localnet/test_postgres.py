@@ -11,7 +11,7 @@ import pytest
 
 from rackstream.errors import ConfigurationError
 from rackstream.hosting import postgres
-from rackstream.hosting.postgres import Postgres
+from rackstream.hosting.postgres import DatabaseFailure, Postgres
 from rackstream.kit.processes import ProcessFailure
 
 
@@ -19,6 +19,7 @@ class Recovering:
     """An EmbeddedPostgres that fails to start with one error after the other, then runs."""
 
     pid = 7
+    is_running = False
 
     def __init__(self, errors: Iterator[Exception]) -> None:
         self._errors = errors
@@ -52,3 +53,15 @@ def test_start__not_in_time__process_failure(monkeypatch, tmp_path):
     server = server_that_fails(monkeypatch, tmp_path, psycopg.OperationalError())
     with pytest.raises(ProcessFailure, match="does not start"):
         server.start()
+
+
+def test_running__live_server_takes_no_connection__advises_a_restart_and_no_restore(
+    monkeypatch, tmp_path
+):
+    monkeypatch.setattr(postgres, "_RECOVERY_SECONDS", -1.0)
+    monkeypatch.setattr(Recovering, "is_running", True)
+    server = server_that_fails(monkeypatch, tmp_path, psycopg.OperationalError())
+    with pytest.raises(ProcessFailure, match="needs a restart") as failure, server.running():
+        pass
+    # Only this subclass gets the advice to restore.
+    assert not isinstance(failure.value, DatabaseFailure)

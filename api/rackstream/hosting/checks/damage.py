@@ -78,7 +78,10 @@ def naming_remedies(config_path: Path) -> Iterator[None]:
         is_denied = isinstance(error.__cause__, PermissionError) or closed_files(config_path)
         if isinstance(error, DatabaseFailure) and not is_denied:
             last = _noted_backup(config_path.parent, BACKUP_FILE)
-            lines.append(f"If its files are damaged, run `{_restore(last)}`.")
+            lines.append(
+                "Restart the machine, and check that disk and memory are not full. Only if the"
+                f" database still does not start, its files are damaged: run `{_restore(last)}`."
+            )
         error.reword("\n".join(lines))
         raise
 

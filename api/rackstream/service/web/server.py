@@ -13,12 +13,13 @@ disconnection, and charges for what was sent until then.
 from __future__ import annotations
 
 import asyncio
+import resource
 import signal
 import socket
 import sys
 import threading
 from collections.abc import Awaitable, Callable, Coroutine, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import Any, Final, Protocol, cast
 
 import structlog
@@ -33,6 +34,8 @@ from rackstream.errors import ConfigurationError, PortTaken, RackstreamError
 _log = structlog.get_logger(__name__)
 
 PATIENCE_SECONDS: Final = 30.0
+
+_OPEN_FILES: Final = 65_536
 
 _IDLE_PART: Final = 5 / 6
 """An idle connection is closed after this fraction of the request timeout. Clients drop idle
@@ -239,6 +242,17 @@ class _Server(uvicorn.Server):
         await super().shutdown(sockets)
 
 
+def _allow_open_files() -> None:
+    """Raise the soft limit, which is 1,024 under systemd and in most shells. A gateway needs two
+    connections for each request."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    wanted = _OPEN_FILES if hard == resource.RLIM_INFINITY else min(hard, _OPEN_FILES)
+    if soft != resource.RLIM_INFINITY and soft < wanted:
+        # macOS has another maximum, which it does not report.
+        with suppress(OSError, ValueError):
+            resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
+
+
 def serve(
     app: ASGIApp,
     listener: socket.socket,
@@ -254,6 +268,7 @@ def serve(
     `patience_seconds` to send a request or to read. `on_stop` is called at shutdown, and should
     close any streams that never end by themselves.
     """
+    _allow_open_files()
     failures: list[BaseException] = []
 
     async def run() -> None:
