@@ -191,6 +191,11 @@ def test_up__killed_interrupted_and_started_again__serves_recovers_and_continues
     asyncio.run(vote_and_enforce(up, anvil_port, f"http://127.0.0.1:{gateway_port + 2}", records))
     assert stop_and_list_survivors(up, signal.SIGINT) == (0, [])
 
+    # The holders have dismissed the operator who signed the gateway's prices.
+    up = start("up", arguments, hours_later=7)
+    up.wait_until("everything up", lambda: "everything is running" in up.text(), 300)
+    assert "the gateway sells nothing: no cluster is live" in up.text()
+
 
 def _assert_continues(up, start_again, seen, gateway, receipt_id):
     """After an interruption of some hours, and after a crash. Returns the last run."""

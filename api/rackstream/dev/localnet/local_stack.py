@@ -43,16 +43,19 @@ from rackstream.dev.localnet.launcher import Launcher
 from rackstream.dev.localnet.lessors import Lessors
 from rackstream.dev.localnet.local_chain import ExternalNode
 from rackstream.dev.localnet.local_financing import OFFERING_SECONDS
+from rackstream.dev.localnet.narrator import Narrator
 from rackstream.dev.localnet.postgres import ExternalPostgres
 from rackstream.dev.localnet.real_time import CONFIRMATIONS, HourlyPayments, keep_running
 from rackstream.dev.localnet.saved_run import SavedRun, StateRefused
 from rackstream.dev.localnet.services import (
     DATABASES,
+    NOTHING_TO_SELL,
     GatewayOptions,
     ServiceProcesses,
     Telemetry,
     WebOptions,
     migrate,
+    readiness_failures,
 )
 from rackstream.dev.localnet.setup import (
     announcements,
@@ -130,16 +133,11 @@ class Options:
 
 def run_local_stack(options: Options, launcher: Launcher, output: Console) -> None:
     """Start everything and run until interrupted. Raises ProcessFailure, PortTaken."""
-
-    def say(words: str) -> None:
-        now = datetime.now(UTC).strftime("%H:%M:%S")
-        output.print(f"[dim]{now}[/]  {escape(words)}", highlight=False, soft_wrap=True)
-
-    with claimed(options.workspace):
+    with claimed(options.workspace), Narrator(output, options.workspace.logs) as narrator:
         saved = _saved(options)
         try:
-            with Supervisor(say) as supervisor, ExitStack() as ending:
-                _Run(options, saved, supervisor, output, say).run(launcher, ending)
+            with Supervisor(narrator.say) as supervisor, ExitStack() as ending:
+                _Run(options, saved, supervisor, output, narrator).run(launcher, ending)
         except (PortTaken, StateRefused):
             raise
         except ProcessFailure as failure:
@@ -160,22 +158,21 @@ class _Run:
         saved: SavedRun | None,
         supervisor: Supervisor,
         output: Console,
-        say: Callable[[str], None],
+        narrator: Narrator,
     ) -> None:
         self._options = options
         self._saved = saved
         self._supervisor = supervisor
         self._output = output
-        self._say = say
-        # With a real model server, the output is short and omits the built-in clusters.
-        self._tell = say if options.sale is None else lambda _: None
+        self._narrator = narrator
+        self._say = narrator.say
         self._state = options.workspace.state
         if options.sale is not None:
-            say("starting a local chain and its services")
+            self._say("starting a local chain and its services")
         self._recording, self._plan = _read_files(options, self._tell)
         self._found = self._find_gpus()
         self._now = int(time.time())
-        self._node = _node(options, supervisor, self._now, say)
+        self._node = _node(options, supervisor, self._now, self._say)
         self._tell(f"chain: {self._node.url}")
         self._gateway = self._toy_gateway = _gateway_options(options, self._node)
         if options.sale is not None:
@@ -183,9 +180,16 @@ class _Run:
             self._gateway = replace(self._gateway, upstream_port=None, fleet=fleet)
         self._web = WebOptions(options.web_port, self._state / "documents")
 
+    def _tell(self, words: str) -> None:
+        self._narrator.note_step(words)
+        # With a real model server, the output is short and omits the built-in clusters.
+        if self._options.sale is None:
+            self._say(words)
+
     def run(self, launcher: Launcher, ending: ExitStack) -> None:
         options = self._options
         node = self._node
+        self._narrator.note_step("starting the database and setting up the chain")
         with _database(options, self._supervisor, launcher, ending, self._now) as database_url:
             opened, run = run_stopped_by_signals(self._set_up())
         stack = ServiceProcesses(
@@ -197,13 +201,14 @@ class _Run:
             reporter_ports=[options.reporter_port + n for n in range(len(dev_accounts.REPORTERS))],
             database_url=database_url,
             poll_ms=POLL_MS,
+            on_wait=self._narrator.note_step,
         )
         clusters = self._telemetry(opened, run)
         self._tell("starting reporters, agents and gateway")
         try:
             with ExitStack() as starting:
                 if options.sale is None:
-                    starting.enter_context(stack.starting_gateway(self._gateway, self._web))
+                    starting.enter_context(self._starting_gateway(stack))
                 stack.start_reporters()
                 for cluster in clusters:
                     stack.start_agents(cluster)
@@ -213,6 +218,17 @@ class _Run:
             # If the node is gone, its last checkpoint is at most half a minute old.
             with suppress(NodeGone, RpcRefused):
                 node.checkpoint()
+
+    @contextmanager
+    def _starting_gateway(self, stack: ServiceProcesses) -> Iterator[None]:
+        """In an earlier run, users may have ended the sales. Everything else must still start."""
+        with stack.starting_gateway(self._gateway, self._web, must_sell=self._saved is None):
+            yield
+        if reason := readiness_failures(self._gateway.url).get(NOTHING_TO_SELL):
+            self._say(
+                f"the gateway sells nothing: {reason}. Its cluster needs to be live, with its"
+                " first operator; `rackstream up --fresh` starts a new run"
+            )
 
     def _find_gpus(self) -> Hardware | str:
         """Return this machine's GPUs. If none are needed or found, return a message that says so.
@@ -344,12 +360,14 @@ class _Run:
             wholesale = WholesaleCustomer(actors, opened.cluster_id) if run.has_wholesale else None
             payments = HourlyPayments(opened, chain, lessees, wholesale=wholesale, say=say)
             if self._saved is not None:
+                self._narrator.note_step("waiting for the report of the last run's last hour")
                 await payments.resume()
                 await pass_downtime(chain, payments.settle, payments.counted, say)
             elif isinstance(node, Anvil):
                 await catch_up(
                     opened, chain, payments.settle, payments.distribute, payments.counted, say
                 )
+            self._narrator.note_step("posting offers and saving the state")
             if run.second_cluster_id is not None and run.offers_expire_at <= await chain.now():
                 expire_at = await offers.post_offers(actors, opened, run.second_cluster_id)
                 run = replace(run, offers_expire_at=expire_at)
@@ -369,14 +387,16 @@ class _Run:
                 await own_cluster.sell(
                     actors, run.own.cluster_id, options.sale, self._gateway.fleet
                 )
-                with stack.starting_gateway(self._gateway, self._web):
+                with self._starting_gateway(stack):
                     if is_new:
                         stack.start_agents(own_cluster.telemetry_of(run.own, self._state))
                 requests = ()
+            self._narrator.note_step("announcing the gateway")
             await chain.retry(partial(self._fill_directory, actors, run))
             # The pages start last, so that their caches never hold a half-built platform.
             with stack.starting_web(self._web, self._gateway):
                 stack.start_admissions(self._web)
+            self._narrator.end_start()
             self._announce(opened, run, stack)
             operators = (dev_accounts.account(dev_accounts.OPERATOR), dev_accounts.SECOND_OPERATOR)
             offered = [cluster.gpus for cluster in clusters] if run.second_cluster_id else []

@@ -8,10 +8,12 @@ from __future__ import annotations
 
 import sys
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
+
+import httpx
 
 from rackstream.chain.deployments import load as load_record
 from rackstream.deadline import Deadline
@@ -36,9 +38,13 @@ from rackstream.kit.processes import (
     is_answering,
     service_environment,
 )
+from rackstream.limited_http import LimitedClient
 from rackstream.types import LOCAL_CHAIN_ID
 
 HOST = "127.0.0.1"
+
+NOTHING_TO_SELL = "fleet"
+"""The gateway's readiness check that fails if it has no live cluster, or no valid quote."""
 
 _READY_PATIENCE_SECONDS = 90.0
 
@@ -147,6 +153,15 @@ def migrate(launcher: Launcher, logs: Path, url: str) -> None:
     program.stop()
 
 
+def readiness_failures(url: str) -> dict[str, str]:
+    """Ask a reporter or gateway why it is not ready. Returns each failed check's reason."""
+    try:
+        with LimitedClient(trust_env=False, timeout=2) as http:
+            return dict(http.get(f"{url}/readyz").json()["failures"])
+    except (httpx.HTTPError, ValueError, KeyError):
+        return {"answer": f"{url}/readyz does not answer"}
+
+
 class ServiceProcesses:
     """The services of a local chain. `supervisor` restarts those that die."""
 
@@ -163,13 +178,16 @@ class ServiceProcesses:
         poll_ms: int,
         reporter_poll_ms: int | None = None,
         agent_poll_ms: int | None = None,
+        on_wait: Callable[[str], None] = lambda _: None,
     ) -> None:
-        """`database_url` returns the URL of a database by its name."""
+        """`database_url` returns the URL of a database by its name. `on_wait` is told, again and
+        again, what a start is waiting for."""
         self.reporters = tuple(
             map(Endpoint, dev_accounts.REPORTERS, dev_accounts.TRANSMITTERS, reporter_ports)
         )
         self._supervisor = supervisor
         self._launcher = launcher
+        self._on_wait = on_wait
         self._rpc_url = rpc_url
         self.deployments = deployments
         self._folder = workspace.state
@@ -193,15 +211,18 @@ class ServiceProcesses:
                 self._until_working(program, endpoint.url)
 
     @contextmanager
-    def starting_gateway(self, gateway: GatewayOptions, web: WebOptions | None) -> Iterator[None]:
+    def starting_gateway(
+        self, gateway: GatewayOptions, web: WebOptions | None, *, must_sell: bool = True
+    ) -> Iterator[None]:
         """Start the gateway, and the n-gram model's server if needed. They start up while the
-        `with` block runs, and are ready when it ends."""
+        `with` block runs, and are ready when it ends. Without `must_sell`, the gateway may have
+        nothing to sell."""
         programs = [self._upstream(gateway)] if gateway.upstream_port else []
         programs.append(self._gateway(gateway, web))
         with self._starting(programs):
             yield
             programs[0].wait_until_ready()
-            self._until_working(programs[-1], gateway.url)
+            self._until_working(programs[-1], gateway.url, () if must_sell else [NOTHING_TO_SELL])
 
     @contextmanager
     def starting_web(self, web: WebOptions, gateway: GatewayOptions | None) -> Iterator[None]:
@@ -263,6 +284,7 @@ class ServiceProcesses:
             for program in programs:
                 self._programs.append(program)
                 program.launch()
+            self._on_wait(f"waiting for {', '.join(program.name for program in programs)}")
             yield
         finally:
             # Including failed ones, so that closing the supervisor stops them.
@@ -414,17 +436,21 @@ class ServiceProcesses:
             launcher=self._launcher,
         )
 
-    def _until_working(self, program: Program, url: str) -> None:
+    def _until_working(self, program: Program, url: str, ignored: Collection[str] = ()) -> None:
+        """Wait until a service passes its readiness checks, except the `ignored` ones."""
+        self._on_wait(f"waiting for {program.name}")
         program.wait_until_ready()
-        name = program.name
         deadline = Deadline(_READY_PATIENCE_SECONDS)
-        while not is_answering(f"{url}/readyz"):
+        while reasons := "; ".join(
+            reason for check, reason in readiness_failures(url).items() if check not in ignored
+        ):
+            self._on_wait(f"{program.name} is not ready: {reasons}")
             program.require_alive()
             self._supervisor.check()
             if deadline.has_passed():
                 raise ProcessFailure(
-                    f"{name} was not ready within {deadline.waited_seconds:.0f} seconds;"
-                    f" {url}/readyz shows the reason"
+                    f"{program.name} was not ready within {deadline.waited_seconds:.0f} seconds:"
+                    f" {reasons}\n{program.log_tail()}"
                 )
             time.sleep(0.02)
 
