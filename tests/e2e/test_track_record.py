@@ -277,6 +277,19 @@ def test_uptime__many_days__lists_all_hours_and_prints_days(aged):
     assert len(str(uptime).splitlines()) < 90
 
 
+def test_quarter__by_library_and_by_rest__has_the_utilisation_of_its_hours(aged):
+    uptime = aged.platform.uptime("DAY", days=92)
+    period = {"from": uptime.hours[-1].epoch, "to": uptime.hours[0].epoch + 1}
+    url = f"{aged.platform.urls['reporter']}/v1/clusters/DAY/metrics"
+    series = httpx.get(url, params=period, timeout=120).raise_for_status().json()
+
+    busy = sum(hour.busy_gpu_seconds for hour in uptime.hours)
+    bps = busy * 10_000 // sum(hour.contracted_gpu_seconds for hour in uptime.hours)
+    assert len(series["points"]) == 92
+    assert series["total"]["utilisationBps"] == uptime.utilisation_bps == bps
+    assert f"{bps / 100:.2f}%" in str(uptime)
+
+
 def test_portfolio__only_a_gift__has_no_gain(aged, visitor):
     portfolio = aged.platform.portfolio(DAN)
 

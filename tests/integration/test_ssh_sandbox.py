@@ -148,7 +148,7 @@ def test_extend__with_a_running_job__keeps_it_until_the_stay_ends(sandbox):
 
         platform.create_cluster("Rack", "R", gpus=3, model="H100").send()
         platform.fund(mira.address)
-        readings = [{"gpu": f"R-{gpu}", "uptime": uptime} for gpu, uptime in enumerate((0.5, 1, 1))]
+        readings = [{"gpu": "R-0", "uptime": 0.5}, {"uptime": 1}]
         httpx.post(platform.urls["readings"], json=readings, timeout=120).raise_for_status()
         offer = platform.offer_gpus("R", 3, 24, 2).send()
         too_late = mira.rent(platform.offer_gpus("R", 3, 24, 3).send(), 3, 1)

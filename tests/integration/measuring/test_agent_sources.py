@@ -11,8 +11,9 @@ from rackstream.agent.sources.dcgm import parse_dcgm
 from rackstream.agent.sources.exporter import ExporterMeter
 from rackstream.agent.sources.live import LiveSource
 from rackstream.agent.sources.nvml import NvmlMeter
+from rackstream.agent.sources.posts import PostedGpu
 from rackstream.agent.sources.prometheus import MAX_AGE_SECONDS, PrometheusMeter
-from rackstream.agent.sources.push import PushMeter
+from rackstream.agent.sources.push import PushSource
 from rackstream.domain.telemetry.figures import floor_totals, total
 from rackstream.domain.telemetry.rules import RULES
 from rackstream.errors import SourceUnavailable
@@ -37,7 +38,10 @@ def clock():
 
 async def run_agent(truth, meter, clock, before_reading=None, delay=0):
     """Run the agent's source. `delay` is the seconds by which the meter lags."""
-    source = LiveSource(meter, INTERVAL_MS)
+    return await measure(truth, LiveSource(meter, INTERVAL_MS), clock, before_reading, delay)
+
+
+async def measure(truth, source, clock, before_reading, delay=0):
     samples = {}
     through_ms = 0
     for second in range(truth.seconds):
@@ -50,8 +54,10 @@ async def run_agent(truth, meter, clock, before_reading=None, delay=0):
             continue
         if collected:
             for sample in collected.samples:
-                assert through_ms < sample.at_ms <= collected.through_ms
-                samples.setdefault(sample.gpu, []).append(sample)
+                assert through_ms <= sample.at_ms <= collected.through_ms
+                own = samples.setdefault(sample.gpu, [])
+                assert not own or own[-1].at_ms < sample.at_ms
+                own.append(sample)
             through_ms = collected.through_ms
     await source.close()
     service = SimpleNamespace(from_ms=0, until_ms=2**60, sample_interval_ms=INTERVAL_MS)
@@ -60,9 +66,10 @@ async def run_agent(truth, meter, clock, before_reading=None, delay=0):
     return Metrics.of(floor_totals(total(sums), 700))
 
 
-async def test_push__random_history__matches_the_true_metrics(truth, clock):
+async def test_push__random_history__matches_the_true_metrics(truth, clock, tmp_path):
     truth.without_fault_codes()
-    meter = PushMeter([gpu.uuid for gpu in truth.gpus], 700, INTERVAL_MS, lambda: clock.second)
+    gpus = {gpu.uuid: PostedGpu(1, None, 700) for gpu in truth.gpus}
+    source = PushSource(gpus, INTERVAL_MS, stored_ms=lambda: 0, folder=tmp_path, is_billable=False)
     post_seconds = set(map(int, truth.scrapes()))
 
     async def post(second):
@@ -77,9 +84,9 @@ async def test_push__random_history__matches_the_true_metrics(truth, clock):
             }
             for gpu in truth.gpus
         ]
-        await meter.accept(json.dumps(readings).encode())
+        source.accept(json.dumps(readings).encode(), unix(second) * 1_000)
 
-    measured = await run_agent(truth, meter, clock, before_reading=post)
+    measured = await measure(truth, source, clock, before_reading=post)
     truth.check(measured, post_seconds)
 
 
