@@ -11,9 +11,9 @@ from __future__ import annotations
 import asyncio
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterable, Sequence
-from dataclasses import dataclass
 from itertools import compress, product
 from typing import Any, Final, TypeVar
+from weakref import WeakValueDictionary
 
 from rackstream.chain.block_time import SETTLED
 from rackstream.chain.call_program import MAX_CALLS, RETURN, call_all, call_together
@@ -34,13 +34,8 @@ several: each level of nesting takes one iteration to start, and two to return i
 
 _Key = TypeVar("_Key")
 _Read = Callable[[LogFilter, int, int, bool], Awaitable[tuple[list[Log], int]]]
-
-
-@dataclass(frozen=True, slots=True)
-class _Call:
-    to: Address
-    data: bytes
-    result: asyncio.Future[bytes]
+_Call = tuple[Address, bytes]
+_Callers = list[asyncio.Future[bytes]]
 
 
 class RecentBlocks:
@@ -52,6 +47,7 @@ class RecentBlocks:
     def __init__(self, head: Block, read: _Read) -> None:
         self.head = head
         self.headers: dict[int, Block] = {}
+        self._fetching = WeakValueDictionary[int, asyncio.Lock]()
         self._read = read
         self._followed: frozenset[tuple[Address, bytes]] = frozenset()
         # `_logs` has all events of `_kinds` in `_blocks`.
@@ -66,6 +62,13 @@ class RecentBlocks:
             self.headers.clear()
         if block == self.head or block.number <= self.head.number - SETTLED.min_blocks:
             self.headers[block.number] = block
+
+    async def fetch(self, number: int, read: Callable[[int], Awaitable[Block]]) -> Block:
+        """Read a header and `keep` it. Other readers of that block wait for it."""
+        async with self._fetching.setdefault(number, asyncio.Lock()):
+            block = self.headers.get(number) or await read(number)
+            self.keep(block)
+            return block
 
     def follow(self, address: Address, topics: Iterable[bytes]) -> None:
         """Include these events in later fetches. If the list of events is full, they replace it."""
@@ -117,23 +120,26 @@ def _includes(outer: range, inner: range) -> bool:
 
 
 class BatchingClient(ChainClient):
-    """A `ChainClient` that combines concurrent contract calls into one request.
+    """A `ChainClient` that combines concurrent contract calls into one request, and makes equal
+    ones once.
 
     A call that reverts raises ContractReverted for its own caller only. If the node is unavailable,
     every caller gets the error. Recent headers and events are also cached (`RecentBlocks`).
     """
 
-    def __init__(self, *urls: str, **options: Any) -> None:
+    def __init__(self, *urls: str, follows_events: bool = True, **options: Any) -> None:
+        """A client that reads at only one block does better without `follows_events`."""
         super().__init__(*urls, **options)
-        self._waiting: defaultdict[int | str, list[_Call]] = defaultdict(list)
+        self._follows_events = follows_events
+        self._waiting: defaultdict[int | str, dict[_Call, _Callers]] = defaultdict(dict)
         # Event loops keep only weak references to tasks.
         self._requests: set[asyncio.Task[None]] = set()
         self._recent: RecentBlocks | None = None
 
     async def block(self, which: int | str = "latest") -> Block:
         recent = self._recent
-        if recent and isinstance(which, int) and which in recent.headers:
-            return recent.headers[which]
+        if recent and isinstance(which, int):
+            return await recent.fetch(which, super().block)
         block = await super().block(which)
         if which != "latest":
             if recent:
@@ -153,7 +159,7 @@ class BatchingClient(ChainClient):
         return await super().continues(earlier, block)
 
     def follow(self, address: Address, topics: Iterable[bytes]) -> None:
-        if self._recent:
+        if self._recent and self._follows_events:
             self._recent.follow(address, topics)
 
     async def read_logs(
@@ -182,35 +188,37 @@ class BatchingClient(ChainClient):
         loop = asyncio.get_running_loop()
         if not self._waiting:
             self._send_waiting(_TURNS)
-        call = _Call(to, data, loop.create_future())
-        self._waiting[block].append(call)
-        return await call.result
+        result: asyncio.Future[bytes] = loop.create_future()
+        self._waiting[block].setdefault((to, data), []).append(result)
+        return await result
 
     def _send_waiting(self, turns: int) -> None:
         """Send the waiting calls after `turns` more iterations of the event loop."""
         if turns:
             asyncio.get_running_loop().call_soon(self._send_waiting, turns - 1)
             return
-        for block, calls in self._waiting.items():
+        for block, waiting in self._waiting.items():
+            calls = list(waiting.items())
             for first in range(0, len(calls), MAX_CALLS):
                 request = asyncio.ensure_future(self._send(calls[first : first + MAX_CALLS], block))
                 self._requests.add(request)
                 request.add_done_callback(self._requests.discard)
         self._waiting.clear()
 
-    async def _send(self, calls: Sequence[_Call], block: int | str) -> None:
+    async def _send(self, calls: Sequence[tuple[_Call, _Callers]], block: int | str) -> None:
         results: Sequence[bytes | Exception]
         try:
-            results = await call_together(self, [(call.to, call.data) for call in calls], block)
+            results = await call_together(self, [call for call, _ in calls], block)
         except Exception as error:  # noqa: BLE001 - whatever it is, the callers wait for it
             results = [error] * len(calls)
-        for call, result in zip(calls, results, strict=True):
-            if call.result.done():
-                continue  # its caller was cancelled
-            if isinstance(result, bytes):
-                call.result.set_result(result)
-            else:
-                call.result.set_exception(result)
+        for (_, callers), result in zip(calls, results, strict=True):
+            for caller in callers:
+                if caller.done():
+                    continue  # it was cancelled
+                if isinstance(result, bytes):
+                    caller.set_result(result)
+                else:
+                    caller.set_exception(result)
 
 
 async def read_together(

@@ -19,6 +19,7 @@ from typing import Any, Final, Self, overload
 from rackstream.chain import providers
 from rackstream.chain.block_time import CONFIRMED
 from rackstream.chain.connection.events import EventClient
+from rackstream.chain.connection.memory import ChainMemory
 from rackstream.chain.deployments import ContractRecord, Deployment
 from rackstream.chain.log_reader import LogFilter, decode_log
 from rackstream.chain.node import Node, hex_bytes, integer
@@ -86,14 +87,19 @@ class ChainClient(EventClient):
         *urls: str,
         say: Callable[[str], None] | None = None,
         shares_cache: bool = True,
+        memory: ChainMemory | None = None,
         **options: Any,
     ) -> Self:
-        """Create a client that caches the deployment's old events on disk, unless the chain is
-        local. `say` shows the progress of long reads; by default, progress is logged. Without
-        `shares_cache`, it trusts no events that another process has stored."""
+        """Create a client that caches the deployment's old events on disk. A local chain's events
+        are cached only in `memory`. `say` shows the progress of long reads; by default, progress is
+        logged. Without `shares_cache`, it trusts no events that another process has stored."""
         client = cls(*urls, chain_id=deployment.chain_id, origin=deployment.origin, **options)
-        if client.is_public and deployment.origin is not None:
+        if deployment.origin is None:
+            return client
+        if client.is_public:
             client._keep_events(deployment, say, is_shared=shares_cache)
+        elif memory is not None:
+            client._keep_local_events(deployment, memory)
         return client
 
     async def send_raw(self, raw: bytes) -> bytes:

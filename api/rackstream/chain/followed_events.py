@@ -83,8 +83,7 @@ class FollowedEvents:
                 settled = block - young_blocks
                 await self._keep(settled // _ALIGNED_BLOCKS * _ALIGNED_BLOCKS)
             elif block - self._next >= young_blocks:
-                newest = await client.block()
-                await self._keep(min(block, newest.number - young_blocks))
+                await self._keep(min(block, max(block, client.newest) - young_blocks))
             young = await self._read(self._next, block) if self._next <= block else []
             if self._total is not None:
                 young = await self._complete(self._total, young, block)

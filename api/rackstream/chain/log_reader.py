@@ -137,10 +137,14 @@ class LogFilter:
     @property
     def event_topics(self) -> Sequence[bytes]:
         """The accepted values of the first topic, which names the event. Empty if all match."""
-        first = self.topics[0] if self.topics else None
-        if isinstance(first, bytes):
-            return [first]
-        return first or []
+        return self.choices(0)
+
+    def choices(self, position: int) -> Sequence[bytes]:
+        """The accepted values of the topic at `position`. Empty if all match."""
+        wanted = self.topics[position] if position < len(self.topics) else None
+        if isinstance(wanted, bytes):
+            return [wanted]
+        return wanted or []
 
     def request(self, first: int, last: int) -> dict[str, object]:
         """Build the `eth_getLogs` parameter for blocks `first` to `last`, inclusive."""

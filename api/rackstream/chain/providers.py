@@ -98,6 +98,8 @@ class Providers:
         self.is_public = chain_id != LOCAL_CHAIN_ID
         self.newest = -1
         self._head: Block | None = None
+        self.last_head: Block | None = None
+        """The node's last answer to a request for `latest`, outside of `head`."""
         self.has_regular_blocks = False
         # Times at which `newest` was last confirmed, and `_head` was last read and changed.
         self._confirmed_at = self._read_at = self._changed_at = 0.0
@@ -177,6 +179,7 @@ class Providers:
             raise NodeRefused("eth_getBlockByNumber", -32001, f"no block {which}")
         if which == "latest":
             self._saw(block.number)
+            self.last_head = block
         return block
 
     async def block_time(self) -> BlockTime:

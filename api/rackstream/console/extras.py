@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
+import gc
 import sys
 from collections.abc import Callable, Mapping
 from pathlib import Path
 
 import click
-from ape import networks
 
-from rackstream.console import local_network
-from rackstream.console.investor_verbs import InvestorConsole
-from rackstream.console.one_line_errors import take_over_ctrl_c
+from rackstream.garbage import collection_paused
 
 
 def ape_init_extras(**_: object) -> Mapping[str, Callable[..., object]]:
@@ -23,12 +21,22 @@ def console_verbs(
     deployments: Path | None, account: str | None = None
 ) -> Mapping[str, Callable[..., object]]:
     """Prepare the connected chain. `deployments` is the record's folder, if not the default."""
-    if networks.active_provider is not None:
-        if _opens_prompt():
-            local_network.shield_own_anvil()
-            take_over_ctrl_c()
-        local_network.prepare(deployments)
-    return InvestorConsole(deployments, account=account).verbs()
+    # The imports create objects that live until the end. Searching them for cycles only takes time.
+    with collection_paused():
+        from ape import networks
+
+        from rackstream.console import local_network
+        from rackstream.console.investor_verbs import InvestorConsole
+        from rackstream.console.one_line_errors import take_over_ctrl_c
+
+        if networks.active_provider is not None:
+            if _opens_prompt():
+                local_network.shield_own_anvil()
+                take_over_ctrl_c()
+            local_network.prepare(deployments)
+        verbs = InvestorConsole(deployments, account=account).verbs()
+        gc.freeze()
+    return verbs
 
 
 def _opens_prompt() -> bool:

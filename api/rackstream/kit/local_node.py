@@ -12,7 +12,7 @@ from typing import Final
 from rackstream.chain.client import ChainClient
 from rackstream.chain.platform import Platform
 from rackstream.chain.record import local_urls
-from rackstream.errors import ConfigurationError, NodeRefused
+from rackstream.errors import ConfigurationError, EventsUnavailable, NodeRefused
 from rackstream.formatting import utc
 from rackstream.types import LOCAL_CHAIN_ID, Address
 
@@ -99,7 +99,7 @@ async def align_clock(platform: Platform, warn: Callable[[str], None], *, is_rea
     - A restart of `anvil --state` sets the clock back to the machine's. The contracts rely on time
       never going back, as on every real chain, and would compute absurd incomes.
     """
-    with suppress(NodeRefused):
+    with suppress(NodeRefused, EventsUnavailable):
         newest = await platform.client.block()
         reached = max(newest.time, await _time_of_last_share_event(platform, newest.number))
         now = await platform.now()
@@ -115,10 +115,8 @@ async def _time_of_last_share_event(platform: Platform, newest: int) -> int:
     shares = [share.address for share in platform.deployment.shares.values()]
     if not shares:
         return 0
-    recent = {
-        "address": shares,
-        "fromBlock": hex(max(newest - _SEARCHED_BLOCKS, 0)),
-        "toBlock": hex(newest),
-    }
-    logs = await platform.client.request("eth_getLogs", [recent])
-    return max((int(log.get("blockTimestamp") or "0", 16) for log in logs), default=0)
+    first = max(newest - _SEARCHED_BLOCKS, 0)
+    logs = await platform.client.logs(
+        addresses=shares, topics=[], from_block=first, to_block=newest
+    )
+    return max((log.time or 0 for log in logs), default=0)

@@ -71,6 +71,8 @@ class PausingRun(Run):
         if not self.has_accepted(plan.terms):
             await self._pause(plan)
             await require_present(self.platform)
+            # The chain may have been reverted meanwhile. A new head shows that to the caches.
+            await self.platform.client.block()
             await self.require_current(plan)
         await super().accept(plan)
 

@@ -60,6 +60,13 @@ async def test_call__many_at_once__are_few_requests(client):
     assert client.batches_sent == 2
 
 
+async def test_call__equal_ones_at_once__are_made_once(client):
+    calls = (client.call(ECHO, b"same") for _ in range(2 * MAX_CALLS))
+
+    assert await asyncio.gather(*calls) == [b"same"] * 2 * MAX_CALLS
+    assert client.batches_sent == 1
+
+
 async def test_call__one_that_reverts__fails_alone(client):
     calls = (client.call(ECHO, b"one"), client.call(REFUSING, b""), client.call(ECHO, b"two"))
     first, reverted, last = await asyncio.gather(*calls, return_exceptions=True)

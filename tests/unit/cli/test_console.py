@@ -19,6 +19,7 @@ from rich.console import Console
 from rich.text import Text
 
 from rackstream.chain.contracts import ClusterShare
+from rackstream.chain.record import verification
 from rackstream.chain.views import ProceedsKind
 from rackstream.console.investor_verbs import InvestorConsole
 from rackstream.console.one_line_errors import VerbFailed
@@ -135,6 +136,22 @@ def test_clusters__two_of_them__have_a_row_each(printed_by):
     assert first[5:8] == ["eu-north-1", "declared", "no report"]
     assert second[:4] == ["2", "–", "–", "16 × H100"]
     assert second[7] == "proposed"
+
+
+def test_verbs__of_one_console__verify_the_record_again_only_after_a_revert(market, monkeypatch):
+    verify = AsyncMock(wraps=verification.verify)
+    monkeypatch.setattr(verification, "verify", verify)
+    clusters = InvestorConsole(market.record.directory, Console(quiet=True)).verbs()["clusters"]
+    snapshot = chain.snapshot()
+
+    for _ in range(2):
+        chain.mine()
+        clusters()
+    assert verify.call_count == 1
+
+    chain.restore(snapshot)
+    clusters()
+    assert verify.call_count == 2
 
 
 def test_clusters__none__says_how_to_register(printed_by, monkeypatch):

@@ -164,3 +164,23 @@ def test_statement__chain_is_in_another_year__takes_the_chains(platform):
     platform.create_cluster(**RACK, holders={ALICE: 1}).send()
 
     assert platform.advance(days=800).year == platform.statement(ALICE).year
+
+
+def test_readings__after_a_revert__equal_those_of_a_new_connection(platform, tmp_path):
+    platform.create_cluster(**RACK, holders={ALICE: 500}).send()
+    platform.fund(BOB)
+    alice = platform.as_account(ALICE)
+    platform.portfolio(ALICE)
+    snapshot = chain.snapshot()
+    platform.pay("MINE", dollars=1_000).send()
+    alice.transfer("MINE", BOB, 100).send()
+    platform.portfolio(ALICE)
+
+    chain.restore(snapshot)
+    platform.pay("MINE", dollars=2_000).send()
+    alice.transfer("MINE", BOB, 300).send()
+    alice.close()
+
+    assert [position.units for position in platform.portfolio(ALICE).positions] == [200 * 10**6]
+    with rackstream.connect(chain.provider.http_uri, deployments=tmp_path) as fresh:
+        assert platform.returns("MINE").model_dump() == fresh.returns("MINE").model_dump()

@@ -9,12 +9,14 @@ from functools import partial
 from typing import Any
 
 from rackstream.chain.block_time import MAX_LAG
+from rackstream.chain.connection.memory import ChainMemory
 from rackstream.chain.connection.state import StateClient
 from rackstream.chain.deployments import ContractRecord, Deployment
 from rackstream.chain.log_reader import LogFilter, LogReader, decode_logs, merged
 from rackstream.chain.node import LOGS_METHOD, Node
 from rackstream.chain.record.journal import TransactionJournal
 from rackstream.chain.scanning.event_cache import EventCache
+from rackstream.chain.scanning.local_events import LocalEventCache
 from rackstream.chain.views import Block, Log
 from rackstream.errors import (
     RackstreamError,
@@ -46,6 +48,9 @@ class EventClient(StateClient):
     ) -> None:
         self._cache = EventCache(self, deployment, say or _log, is_shared=is_shared)
         self.journal = TransactionJournal.of(deployment, say or _log)
+
+    def _keep_local_events(self, deployment: Deployment, memory: ChainMemory) -> None:
+        self._cache = LocalEventCache(self, deployment, _log, memory.local_events)
 
     @property
     def hosts(self) -> str:

@@ -88,9 +88,13 @@ class StateClient(Providers):
 
     async def continues(self, earlier: Block, block: Block) -> bool:
         """Whether `block` is the block `earlier` or one of its descendants."""
-        if block.number <= earlier.number + 1:
-            return earlier.hash in (block.hash, block.parent_hash)
-        return await self._block(earlier.number) == earlier
+        return await self.has_block(earlier.number, earlier.hash, block)
+
+    async def has_block(self, number: int, block_hash: bytes, head: Block) -> bool:
+        """Whether the chain that ends at `head` has this block."""
+        if head.number <= number + 1:
+            return block_hash in (head.hash, head.parent_hash)
+        return (await self._block(number)).hash == block_hash
 
     async def code_at(self, address: Address, at: int | str = "latest") -> bytes:
         """Read the code at an address; empty if it is not a contract."""

@@ -8,7 +8,6 @@ from typing import Final
 
 from rackstream.chain.log_reader import LogFilter
 from rackstream.chain.views import Log
-from rackstream.types import Address
 
 PAGE_EVENTS: Final = 2_000
 """About this many events are loaded into memory at once. A page never splits a block."""
@@ -20,7 +19,7 @@ CREATE TABLE IF NOT EXISTS logs (
     address, topic, block, position, topics, data, block_hash, tx_hash, time,
     PRIMARY KEY (address, topic, block, position, tx_hash)
 ) WITHOUT ROWID;
--- The ranges of blocks of which `logs` has all events of an address.
+-- The ranges of blocks of which `logs` has all events of an address, or else of a filter.
 CREATE TABLE IF NOT EXISTS spans (address, first, last, PRIMARY KEY (address, first));
 -- The newest block that the cache may have. Its hash commits to all earlier blocks.
 CREATE TABLE IF NOT EXISTS tip (block, hash);
@@ -62,11 +61,14 @@ def load_page(
     """Load one page from the start of a block range, or from its end if `is_newest_first`. Returns
     the matching events, oldest first, and the number of blocks that the page covers."""
     topics = wanted.event_topics
+    first_indexed = wanted.choices(1)
     source = f"FROM logs WHERE address IN ({_placeholders(wanted.addresses)})"
     if topics:
         source += f" AND topic IN ({_placeholders(topics)})"
+    if first_indexed:
+        source += f" AND substr(topics, 33, 32) IN ({_placeholders(first_indexed)})"
     source += " AND block BETWEEN ? AND ? ORDER BY block"
-    keys = [*wanted.addresses, *topics]
+    keys = [*wanted.addresses, *topics, *first_indexed]
     query = f"SELECT block {source} {'DESC' if is_newest_first else 'ASC'} LIMIT 1 OFFSET ?"
     page_end = database.execute(query, [*keys, first, last, PAGE_EVENTS]).fetchone()
     if page_end and is_newest_first:
@@ -92,7 +94,7 @@ def load_page(
     return list(filter(wanted.matches, logs)), last - first + 1
 
 
-def add_span(database: sqlite3.Connection, address: Address, first: int, last: int) -> None:
+def add_span(database: sqlite3.Connection, address: str, first: int, last: int) -> None:
     """Record a range of blocks as cached, merged with the ranges that it overlaps or touches."""
     touching = "FROM spans WHERE address = ? AND first <= ? AND last >= ?"
     values = address, last + 1, first - 1
@@ -102,8 +104,23 @@ def add_span(database: sqlite3.Connection, address: Address, first: int, last: i
     database.execute("INSERT INTO spans VALUES (?, ?, ?)", [address, min(starts), max(ends)])
 
 
+def span_around(database: sqlite3.Connection, address: str, block: int) -> tuple[int, int] | None:
+    """Return the first and last block of the cached span that has `block`, if there is one."""
+    query = "SELECT first, last FROM spans WHERE address = ? AND ? BETWEEN first AND last"
+    span: tuple[int, int] | None = database.execute(query, [address, block]).fetchone()
+    return span
+
+
+def discard_after(database: sqlite3.Connection, block: int) -> None:
+    """Forget all later blocks. Facts stay, because they name their block's hash."""
+    database.execute("DELETE FROM logs WHERE block > ?", [block])
+    database.execute("DELETE FROM tip WHERE block > ?", [block])
+    database.execute("DELETE FROM spans WHERE first > ?", [block])
+    database.execute("UPDATE spans SET last = min(last, ?)", [block])
+
+
 def gap_around(
-    database: sqlite3.Connection, address: Address, block: int, *, first: int, last: int
+    database: sqlite3.Connection, address: str, block: int, *, first: int, last: int
 ) -> tuple[int, int]:
     """Narrow a range, so that it leaves out an address's cached spans before and after `block`."""
     for start, end in database.execute(

@@ -34,7 +34,7 @@ OFFER_HOURS: Final = (1, 720)
 trade = Noun("trade", "Buy and sell shares.")
 
 
-@trade.reads("list")
+@trade.reads("list", batches=True)
 @cluster_argument
 @click.option(
     "--all", "shows_all", is_flag=True, help="Show all offers, not only the best 20 per side."
@@ -47,8 +47,6 @@ async def list_market(
     shows_all: bool = False,
 ) -> None:
     """List a cluster's open offers, the best price first, and its newest trades."""
-    from rackstream.chain.batches import BatchingClient
-    from rackstream.chain.platform import Platform
     from rackstream.features.trades import schemas, tables
     from rackstream.features.trades.reader import ShareOfferReader
     from rackstream.schemas import AnswerBlock
@@ -58,13 +56,7 @@ async def list_market(
     reader = ShareOfferReader(platform)
     block = await platform.client.scanned_head()
     posted = (await reader.history(block.number)).open_offers(await platform.now(), cluster_id)
-    # Each maker's funds take five calls.
-    batching = BatchingClient(*run.connection.urls, chain_id=platform.chain_id)
-    try:
-        funds = ShareOfferReader(Platform(batching, platform.deployment))
-        offers = await funds.covered(posted, block.number)
-    finally:
-        await batching.close()
+    offers = await reader.covered(posted, block.number)
     trades = await reader.trades(cluster_id, block.number, TRADES_SHOWN)
     collateral = await reader.collateral.for_sale(block, cluster_id) if with_offers else []
     document = {

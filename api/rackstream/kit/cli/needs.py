@@ -13,12 +13,14 @@ Check = Literal["code", "sources", "presence", "none"]
 @dataclass(frozen=True)
 class Needs:
     """A command's needs besides its options. `signer` describes who may sign; it is None for a
-    command that only reads."""
+    command that only reads. With `batches`, its concurrent calls share requests, so it may call
+    only view functions."""
 
     signer: str | None = None
     has_account: bool = False
     deploys: bool = False
     check: Check = "code"
+    batches: bool = False
 
     @property
     def writes_new_record(self) -> bool:

@@ -12,7 +12,7 @@ account takes one call for each cluster in which it may hold shares (see `HeldCl
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Collection, Coroutine, Iterable
+from collections.abc import Awaitable, Callable, Collection, Coroutine, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Final, TypeVar
 
@@ -260,6 +260,12 @@ class BlockReader:
         async with self._turns.take():
             return await _within_time(self._read_holdings(owner))
 
+    async def holdings_in(
+        self, cluster_id: ClusterId, owner: Address
+    ) -> tuple[HoldingReading, ...]:
+        """Like `holdings`, for one cluster. The caller limits how many it reads at once."""
+        return await _within_time(self._holdings_among([cluster_id], owner))
+
     @cached(MAX_CLUSTERS)
     async def _cluster(self, cluster_id: ClusterId) -> ClusterReading:
         return await _within_time(self._contracts.read_cluster(cluster_id, self.block))
@@ -273,7 +279,11 @@ class BlockReader:
         candidates = sorted(
             map(ClusterId, range(1, self.cluster_count + 1)) if held is None else held
         )
+        return await self._holdings_among(candidates, owner)
 
+    async def _holdings_among(
+        self, candidates: Sequence[ClusterId], owner: Address
+    ) -> tuple[HoldingReading, ...]:
         async def account(cluster_id: ClusterId) -> AccountState | None:
             return await self._contracts.read_account(cluster_id, owner, self.block)
 

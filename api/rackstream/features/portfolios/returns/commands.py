@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from rackstream.types import Address
 
 
-@cluster.reads("returns")
+@cluster.reads("returns", batches=True)
 @cluster_argument
 @click.option("--owner", type=Wallet(), help="Show only this account.")
 async def show_returns(run: Run, cluster_id: int, owner: Address | None) -> None:

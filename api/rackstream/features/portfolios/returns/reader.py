@@ -4,10 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from functools import partial
+from itertools import chain
 from typing import Final
 
 from rackstream.chain.contracts import ZERO_ADDRESS, ClusterShare
 from rackstream.chain.views import Block
+from rackstream.concurrency import map_concurrently
 from rackstream.errors import InvalidInput
 from rackstream.features.clusters.reader.blocks import BlockReader
 from rackstream.features.loans.reader.loans import LoanReader, read_lent
@@ -23,6 +26,10 @@ from rackstream.types import Address, ClusterId
 
 MAX_INVESTORS: Final = 1_000
 """Each investor has a cash flow per day. Above this number, one owner is read at a time."""
+
+_PARALLEL: Final = 25
+"""Investors are read together, so that their calls share requests. Twice this number still leaves
+room for other visitors in the queue of a `Turns`."""
 
 _KINDS: Final = {
     InvestorRole.HOLDER: (PositionKind.SHARES, PositionKind.SUBSCRIPTION),
@@ -76,11 +83,8 @@ class ReturnReader:
                     value=len(owners),
                     limit=limit,
                 )
-            found = []
-            for investor in owners:
-                account = await self._accounts.read(reading, investor)
-                positions = await self._portfolios.positions(reading, account)
-                found += await self._investments(reading, books, account, positions)
+            read = partial(self._of_investor, reading, books)
+            found = chain.from_iterable(await map_concurrently(read, owners, _PARALLEL))
         return sorted(found, key=lambda investment: investment.role is InvestorRole.LENDER)
 
     async def of_account(
@@ -93,6 +97,13 @@ class ReturnReader:
             if books and account.own_wallets(cluster_id):
                 found += await self._investments(reading, books, account, positions)
         return found
+
+    async def _of_investor(
+        self, reading: BlockReader, books: _Books, owner: Address
+    ) -> list[Investment]:
+        account = await self._accounts.read(reading, owner, only=books.cluster_id)
+        positions = await self._portfolios.positions(reading, account, only=books.cluster_id)
+        return await self._investments(reading, books, account, positions)
 
     async def _books(self, reading: BlockReader, cluster_id: ClusterId) -> _Books | None:
         block = reading.block
