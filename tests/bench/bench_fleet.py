@@ -19,6 +19,7 @@ from rackstream.dev.localnet.anvil import rpc
 from rackstream.dev.localnet.dev_accounts import Account
 from rackstream.kit.processes import Program
 from tests.bench import tables
+from tests.bench.environments import package_source
 from tests.bench.fleet import programs
 from tests.bench.fleet.conversations import Outcome, converse
 from tests.bench.fleet.programs import BASELINE, ROUTER_VERSION
@@ -72,7 +73,7 @@ def shops(
         for number in range(CUSTOMERS):
             first.customer(number, BALANCE_USD6)
         found = {}
-        sources = {OURS: ROOT / "api", BASELINE: programs.baseline_source()}
+        sources = {OURS: ROOT / "api", BASELINE: package_source(BASELINE)}
         for number, (name, source) in enumerate(sources.items()):
             account = Account(150 + number, name)
             found[name] = _shop_of(first, source, account, durable_postgres.url(f"fleet_{number}"))

@@ -7,6 +7,7 @@ import os
 import re
 import subprocess
 import time
+from pathlib import Path
 
 import pytest
 
@@ -16,44 +17,62 @@ SERVICES = ("reporter", "gateway", "keeper", "web")
 IDLE_SECONDS = int(os.environ.get("RACKSTREAM_BENCH_IDLE_SECONDS", "360"))
 
 
+def set_up(machine: Machine) -> None:
+    """Follow the page, and buy one answer."""
+    provider, started = machine.provider, time.monotonic()
+    provider.per_second, provider.lag = 10, 2
+    machine.init()
+    assert "matches rackstream.toml" in machine.run(APPLY)
+    print(f"\napply: {time.monotonic() - started:.0f} s, {dict(provider.counts)}")
+    machine.start()
+    (request,) = machine.until(
+        lambda: re.findall(r"(?s)curl .*?}'\n", machine.printed()), "request to paste"
+    )
+    answer = subprocess.run(["sh", "-c", request], capture_output=True, text=True, check=True)
+    assert '"choices"' in answer.stdout, answer.stdout
+    machine.until(lambda: machine.is_ready(*SERVICES), "readiness")
+    assert machine.get("web", "/cluster/1").status_code == 200
+
+
+def count_idle(machine: Machine, lag: int) -> float:
+    """Return the requests a second, behind a provider with this lag. Also prints their senders."""
+    provider = machine.provider
+    provider.lag = lag
+    machine.until(
+        lambda: "$0.00 are not" in machine.run("rackstream status"), "collection", pause=15
+    )
+    before = provider.counts.copy()
+    own = {service: machine.requests(service) for service in SERVICES}
+    time.sleep(IDLE_SECONDS)
+    counts = provider.counts - before
+    print(f"lag {lag}: {counts.total() / IDLE_SECONDS:.2f} requests a second")
+    for name in SERVICES:
+        print(f"  {name:10}{(machine.requests(name) - own[name]) / IDLE_SECONDS:.2f}")
+    print(f"  {dict(counts)}")
+    return counts.total() / IDLE_SECONDS
+
+
+def idle_rate(folder: Path, source: Path) -> float:
+    """Return an idle machine's requests a second, with the package in `source`."""
+    with Machine(folder) as machine:
+        path = machine.environment["PYTHONPATH"]
+        machine.environment["PYTHONPATH"] = f"{source}{os.pathsep}{path}"
+        set_up(machine)
+        return count_idle(machine, lag=2)
+
+
 @pytest.mark.timeout(1_800)
 def test_requests__idle_machine__are_counted(tmp_path):
     """Counts RPC requests during set-up and while idle, then times the revocation of a key."""
     with Machine(tmp_path) as machine:
-        provider, started = machine.provider, time.monotonic()
-        provider.per_second, provider.lag = 10, 2
-        machine.init()
-        assert "matches rackstream.toml" in machine.run(APPLY)
-        print(f"\napply: {time.monotonic() - started:.0f} s, {dict(provider.counts)}")
-        machine.start()
-        (request,) = machine.until(
-            lambda: re.findall(r"(?s)curl .*?}'\n", machine.printed()), "request to paste"
-        )
-        answer = subprocess.run(["sh", "-c", request], capture_output=True, text=True, check=True)
-        assert '"choices"' in answer.stdout, answer.stdout
-        machine.until(lambda: machine.is_ready(*SERVICES), "readiness")
-        assert machine.get("web", "/cluster/1").status_code == 200
+        set_up(machine)
         machine.run("rackstream backup")
         assert not machine.problems()
         print(machine.run("rackstream status"))
         if not IDLE_SECONDS:
             return
-        machine.until(
-            lambda: "$0.00 are not" in machine.run("rackstream status"), "collection", pause=15
-        )
-
-        # Count while idle, with a provider that is up to date and one that is two blocks behind.
-        for provider.lag in (0, 2):
-            before, own = (
-                provider.counts.copy(),
-                {service: machine.requests(service) for service in SERVICES},
-            )
-            time.sleep(IDLE_SECONDS)
-            counts = provider.counts - before
-            print(f"lag {provider.lag}: {counts.total() / IDLE_SECONDS:.2f} requests a second")
-            for name in SERVICES:
-                print(f"  {name:10}{(machine.requests(name) - own[name]) / IDLE_SECONDS:.2f}")
-            print(f"  {dict(counts)}")
+        for lag in (0, 2):
+            count_idle(machine, lag)
 
         key = (machine.folder / "keys/api-key").read_text().strip()
         session, gateway = machine.address("session"), machine.address("gateway")

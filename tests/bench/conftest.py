@@ -32,6 +32,17 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.getgroup("bench of a crowd").addoption(
         "--holders", type=int, default=10_000, help="also runs a tenth of them (default: 10000)"
     )
+    readings = parser.getgroup("bench of readings")
+    readings.addoption(
+        "--peer",
+        default="03e6335e",
+        help="the commit or checkout to compare with (default: package 0.14.0)",
+    )
+    readings.addoption(
+        "--readings",
+        default="portfolio,returns,only,prompt,idle",
+        help="the parts to run (default: %(default)s)",
+    )
     ingest = parser.getgroup("bench of ingestion")
     ingest.addoption(
         "--gpus",

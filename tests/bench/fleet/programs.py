@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import subprocess
 import sys
 from collections.abc import Sequence
 from functools import partial
@@ -11,10 +10,8 @@ from pathlib import Path
 from rackstream.kit.processes import Program, is_answering, service_environment
 from tests.bench.environments import install
 from tests.bench.fleet import stand_in
-from tests.bench.tables import FOLDER
 from tests.support.gateway.model_servers import installed_servers
 from tests.support.gateway.selling import GatewayProcess
-from tests.support.measuring.reporting import ROOT
 from tests.support.servers.ports import standing_ports
 
 ROUTER_VERSION = "0.1.17"
@@ -28,15 +25,6 @@ class SourceGateway(GatewayProcess):
     def _new(self) -> Program:
         command = [sys.executable, "-m", "rackstream.gateway"]
         return Program("gateway", command, self.environment, self._log, is_ready=self._is_ready)
-
-
-def baseline_source() -> Path:
-    """Extract the baseline's package from this repository's history."""
-    folder = FOLDER / BASELINE
-    folder.mkdir(parents=True, exist_ok=True)
-    archive = subprocess.check_output(["git", "archive", BASELINE, "api"], cwd=ROOT)
-    subprocess.run(["tar", "-x", "-C", folder], input=archive, check=True)
-    return folder / "api"
 
 
 def server(port: int, folder: Path) -> Program:

@@ -1,0 +1,47 @@
+"""The measured calls. Each function runs in a process of its own, and writes `RESULT`."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+import httpx
+
+import rackstream
+from rackstream.features.income.statement_file import read_statement
+from rackstream.tables.layout import Layout
+from tests.bench.readings.history import INVESTOR
+
+RESULT = Path("result.json")
+
+
+def two_portfolios(portfolio: Callable[[str], object], proxy_url: str) -> None:
+    """Read a portfolio before and after a payment. Another process pays, without the proxy."""
+    readings = []
+    for _ in range(2):
+        for line in ("dev mint --to TEST::0 --dollars 100", "income pay 1 --dollars 100 --again"):
+            command = [sys.executable, "-m", "rackstream", *line.split(), "--yes"]
+            subprocess.run(command, check=True, capture_output=True)
+        httpx.get(proxy_url)
+        began = time.process_time()
+        portfolio(INVESTOR)
+        seconds = time.process_time() - began
+        readings.append({"seconds": seconds, "requests": httpx.get(proxy_url).json()})
+    RESULT.write_text(json.dumps(readings))
+
+
+def in_library(proxy_url: str) -> None:
+    with rackstream.connect(proxy_url, deployments="deployments") as platform:
+        two_portfolios(platform.portfolio, proxy_url)
+
+
+def filtered_statement(name: str) -> None:
+    layout = Layout.parse("only=cluster=7")
+    began = time.process_time()
+    lines, _ = read_statement(Path(name), int(time.time()) // 86_400, layout)
+    seconds = time.process_time() - began
+    RESULT.write_text(json.dumps({"seconds": seconds, "usd6": sum(line.usd6 for line in lines)}))
