@@ -28,7 +28,7 @@ class Site:
         return answer.json()
 
 
-def post_summary(site, epoch, **fields):
+def post_summary(site, epoch, /, **fields):
     """Post the README's body, right after the hour."""
     return site.post((epoch + 1) * HOUR, {"uptime": 0.99, "utilisation": 0.8, **fields})
 
