@@ -35,7 +35,7 @@ def track_recipients(service: Any, url_id: str) -> None:
     if isinstance(service, NotifyEmail):
         _mail_copies_apart(service)
         # An address keeps its marks when another one is removed from the URL.
-        account = service.url_id() or url_id
+        account = service.url_id() or url_id  # type: ignore[no-untyped-call]
     send_to_all = service.send
 
     def is_delivered(key: object, per_message: bool = False) -> bool:
