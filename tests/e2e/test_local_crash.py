@@ -1,4 +1,4 @@
-"""A saved local chain, after `kill -9` of all its processes."""
+"""A saved local chain, after `kill -9` of all its processes, and after it has lost blocks."""
 
 import subprocess
 import sys
@@ -25,6 +25,11 @@ sys.stdin.read()
 """
 
 
+def post_hour(platform, uptime):
+    post = {"cluster": 1, "uptime": uptime, "utilization": 0.1}
+    httpx.post(platform.urls["readings"], json=post, timeout=60).raise_for_status()
+
+
 def kill_everything(program):
     database = Path("rack/local-chain/state/postgres/postmaster.pid").read_text().split()[0]
     parents = [psutil.Process(program.pid), psutil.Process(int(database))]
@@ -48,8 +53,7 @@ def test_local__all_processes_killed__has_its_hours_and_payments_and_takes_the_n
         kill_everything(program)
 
     with rackstream.local("rack", quiet=True) as platform:
-        post = {"cluster": 1, "uptime": 0.75, "utilization": 0.1}
-        httpx.post(platform.urls["readings"], json=post, timeout=60).raise_for_status()
+        post_hour(platform, uptime=0.75)
         hours = platform.uptime("RACK").hours
         received_usd6, *_ = platform.contract("Waterfall").functions.state(1).call()
 
@@ -57,3 +61,24 @@ def test_local__all_processes_killed__has_its_hours_and_payments_and_takes_the_n
     assert received_usd6 == 123_000_000
     assert "The last run did not end normally" in capfd.readouterr().err
     assert not Path("rack/local-chain/state/anvil.journal").exists()
+
+
+def test_local__chain_reverted_behind_the_reporter__reports_its_hours_again_at_the_next_start(
+    tmp_path, monkeypatch, capfd
+):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "config"))
+    with rackstream.local("rack", quiet=True) as platform:
+        platform.create_cluster("Rack", "RACK", gpus=2, model="H100").send()
+        post_hour(platform, uptime=1)
+        snapshot = platform.web3.testing.snapshot()
+        post_hour(platform, uptime=0.5)
+        post_hour(platform, uptime=0.25)
+        platform.web3.testing.revert(snapshot)
+
+    with rackstream.local("rack", quiet=True) as platform:
+        post_hour(platform, uptime=0.75)
+        hours = platform.uptime("RACK").hours
+
+    assert [hour.available_gpu_seconds for hour in hours] == [5_400, 1_800, 3_600, 7_200]
+    assert "The chain had lost its blocks after" in capfd.readouterr().err

@@ -22,7 +22,7 @@ from rackstream.chain.record.local_urls import LocalUrls
 from rackstream.chain.signer import KeySigner
 from rackstream.deployment import artifacts
 from rackstream.deployment.anvil_installation import ensure_anvil
-from rackstream.dev.local_platform import contracts, oracle_page, selling
+from rackstream.dev.local_platform import contracts, lost_hours, oracle_page, selling
 from rackstream.dev.local_platform.folder import Folder, gateway_port
 from rackstream.dev.local_platform.options import NOT_SAVED, Options
 from rackstream.dev.local_platform.saving import ChainSaver, recovery_note
@@ -37,6 +37,7 @@ from rackstream.dev.localnet.services import (
     GatewayOptions,
     ServiceProcesses,
     WebOptions,
+    database_name,
     migrate,
 )
 from rackstream.dev.localnet.setup.actors import Actors, actors_on
@@ -137,6 +138,7 @@ class LocalSystem:
         self._reporters = self._running_reporters()
         if is_own_reporter and not self._reporters:
             self._start_reporter()
+            self._report_lost_hours()
         elif not self._reporters:
             _say("This chain has reporters of its own, so none was started.")
         connection = Connection([self._node.url], LOCAL_CHAIN_ID, str(self._folder.records))
@@ -390,6 +392,11 @@ class LocalSystem:
             command = ["anvil"]
         urls = LocalUrls(self._node.url, self._reporters, shlex.join(command))
         local_urls.save(self._folder.records, urls)
+
+    def _report_lost_hours(self) -> None:
+        [reporter] = self._running["reporter"].reporters
+        url = self._databases.url(database_name(reporter.account))
+        self._on_chain(lambda actors: lost_hours.report_again(actors.platform, url, _say))
 
     def _replace(self, name: str) -> ServiceProcesses:
         """Stop the group of processes with this name, and return an empty group in its place."""

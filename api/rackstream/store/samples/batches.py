@@ -231,6 +231,11 @@ class BatchStore:
             lambda: {agent: Sequences.unpack(runs, 0).progress(from_ms) for agent, runs in rows}
         )
 
+    async def newest_declared_ms(self) -> int:
+        """Return the latest time that any agent's data reaches, even if it has gaps, or 0."""
+        [(through_ms,)] = await self._database.fetch("select max(through_ms) from agents")
+        return through_ms or 0
+
     async def count_declared(
         self, clusters: Collection[ClusterId], at_ms: int
     ) -> dict[ClusterId, int]:
