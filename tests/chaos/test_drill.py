@@ -7,6 +7,7 @@ keeper. RACKSTREAM_DRILL=whole runs all of it.
 
 from __future__ import annotations
 
+import itertools
 import json
 import os
 import re
@@ -17,6 +18,7 @@ import time
 from collections import Counter
 from contextlib import contextmanager, suppress
 
+import psutil
 import pytest
 
 from rackstream.domain.payments.x402 import PAYMENT_RESPONSE_HEADER, PaymentResponse
@@ -24,6 +26,7 @@ from rackstream.domain.signing.hashing import keccak256
 from rackstream.hosting.keystores import ensure_key
 from tests.support.operating import ordinary_user
 from tests.support.operating.hosted import ACCESS_KEY
+from tests.support.operating.logout import remove_ipc_of
 from tests.support.operating.machine import APPLY, Machine
 from tests.support.servers.inboxes import Webhook
 
@@ -102,6 +105,9 @@ class Drill:
         machine.rpc("evm_setIntervalMining", 100)
         machine.init("--input-price 500 --output-price 500")
         machine.edit(r"\[gateway\]", f"[gateway]\ncollectS = {5 if IS_WHOLE else 2}")
+        self.archive = machine.folder / "archive"
+        self.archive.mkdir()
+        machine.edit(r"\[reporter\]", f'[reporter]\narchive = "{self.archive}"')
         self.rack = Rack(machine)
         access = f'hook = "{self.rack.hook}"\nconfirmations = 2\npollMs = {4 * BLOCK_MS}'
         machine.edit(r"\[gas\]", f"[access]\n{access}\n\n[gas]")
@@ -177,11 +183,36 @@ class Drill:
         record = json.loads((self.machine.folder / "deployments/84532.json").read_text())
         return record["contracts"]["MetricsOracle"]["address"]
 
+    def reporter_logs(self):
+        return "".join(log.read_text() for log in self.machine.root.glob("*/var/logs/reporter.log"))
+
     def signed(self):
         """The hours for which the reporter has signed a report, once for each report."""
-        logs = "".join(log.read_text() for log in self.machine.root.glob("*/var/logs/reporter.log"))
-        reports = re.findall(r'"epoch": (\d+), "root": "(\w+)".*"event": "agreed"', logs)
-        return Counter(int(epoch) for epoch, _ in set(reports))
+        pattern = r'"epoch": (\d+), "root": "(\w+)".*"event": "agreed"'
+        return Counter(int(epoch) for epoch, _ in set(re.findall(pattern, self.reporter_logs())))
+
+    def archived(self, hour, *, times):
+        """Wait until the reporter has archived an hour that often. Returns the hour's files."""
+        line = f'"epoch": {hour}, "event": "archived"'
+        self.machine.until(lambda: self.reporter_logs().count(line) >= times, "archived hour")
+        files = self.archive.glob(f"samples/cluster=1/epoch={hour}/*")
+        return {file.name: file.read_bytes() for file in files}
+
+    def stored_batches(self):
+        text = self.machine.get("reporter", "/metrics").text
+        return sum(
+            map(float, re.findall(r'rackstream_batches_total{outcome="stored"} (\S+)', text))
+        )
+
+    def measure_more(self):
+        """Let minutes pass, until the reporter has a new batch."""
+        before = self.stored_batches()
+
+        def has_more():
+            self.machine.pass_time(60)
+            return self.stored_batches() > before
+
+        self.machine.until(has_more, "new batch", pause=2 * BLOCK_MS / 500)
 
     # -- the faults -------------------------------------------------------------------------------
 
@@ -226,6 +257,32 @@ class Drill:
         yield
         machine.until(lambda: len(self.collections()) > count + 1, "collection")
         self.recovers("a reorganisation")
+
+    @contextmanager
+    def flaky_node(self):
+        """The node answers HTTP 502 to every twentieth read and every second transaction, although
+        it has carried them out."""
+        provider = self.machine.provider
+        reads = itertools.cycle([True] + 19 * [False])
+        sends = itertools.cycle([True, False])
+        provider.loses = lambda method: next(sends if "send" in method else reads)
+        yield
+        self.recovers("a flaky node, which still fails")
+        provider.loses = lambda method: False
+        assert provider.counts[502]
+
+    def logout(self):
+        """The machine's user logs out, and systemd removes the database's shared memory."""
+        data = self.machine.folder / "var/postgres"
+        pid = int((data / "postmaster.pid").read_text().split()[0])
+        answers = self.customer.statuses.copy()
+        assert remove_ipc_of(psutil.Process(pid), data)
+        # A backup needs new connections.
+        self.machine.run("rackstream backup")
+        self.customer.is_served()
+        assert (self.customer.statuses - answers).keys() == {200}
+        assert psutil.pid_exists(pid)
+        self.recovers("a logout")
 
     def no_gas(self):
         machine = self.machine
@@ -310,6 +367,8 @@ class Drill:
         offer_id = json.loads(machine.run(offer))["offerId"]
         account = machine.root / "lessee/key.json"
         machine.run(f"rackstream lease rent {offer_id} --gpus 1 --hours 72 --account {account}")
+        # One approval and one rent: no transaction was sent twice.
+        assert int(machine.rpc("eth_getTransactionCount", lessee, "pending"), 16) == 2
         gpu = self.rack.gpus[0]
         machine.run(f"rackstream lease assign 1 --uuids {gpu} --host rack:22 --manifest gpus.json")
         self.pass_hours(1)
@@ -361,15 +420,21 @@ class Drill:
         self.recovers("a backup by root")
 
     def restore(self):
-        """An hour is reported after the backup. The next one ends while the machine is down, or, in
-        the short version, is signed, and its report is mined only after the restore."""
+        """The backup has a part of an hour, which is then completed and archived. A later hour ends
+        while the machine is down, or, in the short version, is signed, and its report is mined only
+        after the restore."""
         machine = self.machine
         backup = self.machine.root / "old.tar"
         assert all(self.collections()), "a collection was sent twice"
+        self.measure_more()
         machine.run(f"rackstream backup {backup}")
         count = len(self.collections())
         first_hour = machine.now() // HOUR
+        self.measure_more()
         self.reported(1)
+        self.reported(2)
+        files = self.archived(first_hour, times=1)
+        assert files
         machine.until(lambda: len(self.collections()) > count + 1, "collection")
         batches = machine.get("gateway", "/v1/batches").text
         password = shutil.copy(machine.folder / "keys/backup.password", machine.root)
@@ -408,7 +473,8 @@ class Drill:
             self.reported(0)
         self.reported(1)
         signed = self.signed()
-        assert [signed[first_hour + hour] for hour in range(3)] == [1, 1, 1]
+        assert [signed[first_hour + hour] for hour in range(5)] == [1] * 5
+        assert self.archived(first_hour, times=2) == files
         machine.run("rackstream backup")
         self.recovers("a restore")
         with self.settled():
@@ -474,8 +540,10 @@ def test_machine__faults_under_paid_requests__names_each_and_recovers(tmp_path):
             drill.replace("keeper")
         drill.no_gas()
         drill.full_disk(disk)
-        drill.lease()
+        with drill.flaky_node():
+            drill.lease()
         drill.reboot_with_a_new_gpu()
+        drill.logout()
         drill.backup_by_root()
         drill.restore()
 
