@@ -18,7 +18,7 @@ IDLE_SECONDS = int(os.environ.get("RACKSTREAM_BENCH_IDLE_SECONDS", "360"))
 
 
 def set_up(machine: Machine) -> None:
-    """Follow the page, and buy one answer."""
+    """Follow the page, buy one answer, and make a backup."""
     provider, started = machine.provider, time.monotonic()
     provider.per_second, provider.lag = 10, 2
     machine.init()
@@ -32,6 +32,7 @@ def set_up(machine: Machine) -> None:
     assert '"choices"' in answer.stdout, answer.stdout
     machine.until(lambda: machine.is_ready(*SERVICES), "readiness")
     assert machine.get("web", "/cluster/1").status_code == 200
+    machine.run("rackstream backup")
 
 
 def count_idle(machine: Machine, lag: int) -> float:
@@ -66,7 +67,6 @@ def test_requests__idle_machine__are_counted(tmp_path):
     """Counts RPC requests during set-up and while idle, then times the revocation of a key."""
     with Machine(tmp_path) as machine:
         set_up(machine)
-        machine.run("rackstream backup")
         assert not machine.problems()
         print(machine.run("rackstream status"))
         if not IDLE_SECONDS:
