@@ -106,7 +106,10 @@ class LocalEventCache(EventCache):
             tip = self._database.execute(query).fetchone()
             if tip == (head.number, head.hash):
                 return head
-            is_continued = tip is not None and await self._client.has_block(*tip, head)
+            tip_number, tip_hash = tip or (-1, b"")
+            is_continued = tip is not None and await self._client.has_block(
+                tip_number, tip_hash, head
+            )
             kept_until = None if is_continued else await self._last_common_tip(head)
             with self._database as database:
                 if kept_until is not None:
