@@ -9,8 +9,6 @@ from pathlib import Path
 
 import click
 
-from rackstream.garbage import collection_paused
-
 
 def ape_init_extras(**_: object) -> Mapping[str, Callable[..., object]]:
     """Called by ape when a console opens. Returns the names that the console defines."""
@@ -22,7 +20,8 @@ def console_verbs(
 ) -> Mapping[str, Callable[..., object]]:
     """Prepare the connected chain. `deployments` is the record's folder, if not the default."""
     # The imports create objects that live until the end. Searching them for cycles only takes time.
-    with collection_paused():
+    gc.disable()
+    try:
         from ape import networks
 
         from rackstream.console import local_network
@@ -34,9 +33,10 @@ def console_verbs(
                 local_network.shield_own_anvil()
                 take_over_ctrl_c()
             local_network.prepare(deployments)
-        verbs = InvestorConsole(deployments, account=account).verbs()
+        return InvestorConsole(deployments, account=account).verbs()
+    finally:
         gc.freeze()
-    return verbs
+        gc.enable()
 
 
 def _opens_prompt() -> bool:
