@@ -58,10 +58,13 @@ class Visit:
         assert outcome in await ended.inner_text()
 
     def days_later(self, days):
+        self.seconds_later(days * DAY + 60)
+
+    def seconds_later(self, seconds):
         def now():
             return int(rpc(self.port, "eth_getBlockByNumber", "latest", False)["timestamp"], 16)
 
-        later = now() + days * DAY + 60
+        later = now() + seconds
         # `up` sets the time of blocks too, which can undo a jump.
         while (missing := later - now()) > 0:
             rpc(self.port, "evm_increaseTime", missing)
@@ -122,7 +125,9 @@ async def dismiss_operator(visit, up, platform):
     role, deadline = roles.over(roles.OPERATOR, 1), time.monotonic() + PATIENCE_MS / 1_000
     while await platform.authority.has_role(role, operator):
         assert time.monotonic() < deadline
-        await page.wait_for_timeout(200)
+        # While income keeps arriving, the keeper distributes it first, for up to an hour.
+        visit.seconds_later(600)
+        await page.wait_for_timeout(1_000)
 
 
 async def enforce_and_outbid(visit, platform):
