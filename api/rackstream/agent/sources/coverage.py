@@ -15,10 +15,10 @@ from typing import Final
 from rackstream.agent.sources.posts import Post, PostedGpu, PostedMeans
 from rackstream.domain.signing.codec import gpu_id_of
 from rackstream.domain.telemetry.epochs import EPOCH_MS
-from rackstream.domain.telemetry.means import period_samples, rounded_up
 from rackstream.domain.telemetry.samples import Sample
 from rackstream.errors import Conflict, Incoherent
 from rackstream.formatting import counted, rough_duration, utc
+from rackstream.recordings.means import period_samples, rounded_up
 from rackstream.types import CLOSE_SECONDS, EnergySource
 
 LATE_MS: Final = (CLOSE_SECONDS - 30) * 1_000
