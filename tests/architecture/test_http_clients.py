@@ -18,6 +18,7 @@ EXEMPT_FILES = {
     "limited_http.py": "defines the limited clients",
     "http_client.py": "reads in parts, and `read_all` takes a limit",
     "client/transport.py": "its docstring shows a user's own client",
+    "dev/local_platform/saving.py": "reads its own child's WebSocket, whose messages are limited",
     "dev/localnet/anvil.py": "reads the state of its own child process",
     "gateway/inference/upstream.py": "limits each event of a stream, and truncates refusals",
     "kit/processes.py": "reads only a status",

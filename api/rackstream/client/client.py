@@ -74,9 +74,9 @@ class Balance:
         spent_usd6: The amount spent by all users of the key since this client's first request.
         payer_usd6: The payer's balance.
         key_spent_usd6, key_limit_usd6, expires_at: The key's total spending, limit and expiry.
+        refusal: The reason why the key cannot pay; None if it can pay.
         locked_usd6, locked_until: The part of the balance that the gateway has locked for this key,
             and the Unix time at which the lock ends.
-        refusal: The reason why the key cannot pay; None if it can pay.
     """
 
     available_usd6: int
@@ -85,9 +85,9 @@ class Balance:
     key_spent_usd6: int = field(default=0, compare=False)
     key_limit_usd6: int = field(default=0, compare=False)
     expires_at: int = field(default=0, compare=False)
+    refusal: str | None = field(default=None, compare=False)
     locked_usd6: int = field(default=0, compare=False)
     locked_until: int = field(default=0, compare=False)
-    refusal: str | None = field(default=None, compare=False)
 
     @property
     def lock_note(self) -> str:

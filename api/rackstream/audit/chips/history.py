@@ -11,7 +11,7 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from typing import Final
 
 from rackstream.chain.platform import Platform
-from rackstream.chain.reporter_sets import ReporterSets
+from rackstream.chain.record.reporter_sets import ReporterSets
 from rackstream.chain.views import ClusterSpec
 from rackstream.domain.attestation.admission import Claim, Listing, contested, relisted, standing
 from rackstream.domain.attestation.promise import split_name

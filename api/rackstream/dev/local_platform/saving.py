@@ -5,13 +5,12 @@ from __future__ import annotations
 import asyncio
 import threading
 import time
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from datetime import UTC, datetime
 from typing import Final
 
 import aiohttp
-from fastapi import Request, Response
 
 from rackstream.dev.local_platform.folder import Folder
 from rackstream.dev.localnet.anvil import NodeGone, RpcRefused
@@ -56,14 +55,6 @@ class ChainSaver:
     def save(self) -> None:
         """Save all blocks so far. A failure is said once, and the next call tries again."""
         self._attempt(self._anvil.checkpoint)
-
-    async def save_before_answering(
-        self, request: Request, answer: Callable[[Request], Awaitable[Response]]
-    ) -> Response:
-        """An HTTP middleware, so that no crash undoes a post that was answered."""
-        response = await answer(request)
-        await asyncio.to_thread(self.save)
-        return response
 
     def compact_if_due(self) -> None:
         began = time.monotonic()

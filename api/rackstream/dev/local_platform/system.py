@@ -143,9 +143,8 @@ class LocalSystem:
             _say("This chain has reporters of its own, so none was started.")
         connection = Connection([self._node.url], LOCAL_CHAIN_ID, str(self._folder.records))
         port = self._ports["readings"]
-        app = oracle_page.create_app(connection, port, self._reporters, _say)
-        if self._saver is not None:
-            app.middleware("http")(self._saver.save_before_answering)
+        save = self._saver.save if self._saver else lambda: None
+        app = oracle_page.create_app(connection, port, self._reporters, say=_say, save=save)
         self._ending.enter_context(serving_in_thread(app, listen(HOST, port)))
         self._folder.write_console_files(self._node.url)
 

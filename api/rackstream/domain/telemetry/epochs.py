@@ -9,6 +9,9 @@ from rackstream.types import EPOCH_SECONDS, Epoch
 
 EPOCH_MS = EPOCH_SECONDS * 1_000
 
+FUTURE_TOLERANCE_MS = 60_000
+"""An agent's clock may run ahead of the reporter's clock by at most this much."""
+
 
 def epoch_at(timestamp: int) -> Epoch:
     """Return the epoch that contains the Unix time `timestamp`, which is in seconds."""

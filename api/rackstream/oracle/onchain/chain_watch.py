@@ -12,7 +12,7 @@ from cachetools import FIFOCache
 
 from rackstream.chain.batches import read_together
 from rackstream.chain.platform import Platform
-from rackstream.chain.reporter_sets import ReporterSets
+from rackstream.chain.record.reporter_sets import ReporterSets
 from rackstream.chain.views import Block, Cluster, ClusterSpec, ClusterStatus
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.errors import ChainUnavailable, RackstreamError, Unavailable, UnknownCluster

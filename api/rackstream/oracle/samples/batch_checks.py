@@ -6,7 +6,7 @@ from typing import Final
 
 from rackstream.clock import Clock
 from rackstream.domain.signing.codec import to_address, to_hex
-from rackstream.domain.telemetry.epochs import EPOCH_MS, epoch_at_ms
+from rackstream.domain.telemetry.epochs import EPOCH_MS, FUTURE_TOLERANCE_MS, epoch_at_ms
 from rackstream.domain.telemetry.packed_batches import PackedBatch
 from rackstream.domain.telemetry.roster import Roster
 from rackstream.errors import InTheFuture, OutOfRange, Oversized, UnknownGpu, WrongAgent
@@ -14,9 +14,6 @@ from rackstream.oracle.onchain.chain_watch import ChainWatch
 from rackstream.oracle.samples.manifests import Manifests
 from rackstream.store.samples.batches import MAX_SPAN_MS
 from rackstream.types import UINT32_MAX, ClusterId, Epoch
-
-FUTURE_TOLERANCE_MS: Final = 60_000
-"""An agent's clock may run ahead of the reporter's clock by at most this much."""
 
 # The last epoch that the contracts can represent.
 _MAX_MS: Final = UINT32_MAX * EPOCH_MS
