@@ -11,12 +11,20 @@ from tests.compatibility.manual import shown
 from tests.compatibility.stored import ROOT
 
 BREAKS = {
-    "scripts": {"deploy: --release ": "`deploy --release`"},
+    "scripts": {
+        "deploy: --release ": "`deploy --release`",
+        "deploy: --dispute-window is 3600 ": "`--dispute-window 3600`",
+    },
     "verbs": {
         "offering refund: --pay-lost-wallet ": "`offering refund --pay-lost-wallet`",
         "platform deploy: --release ": "`deploy --release`",
+        "platform deploy: --dispute-window is 3600 ": "`--dispute-window 3600`",
     },
-    "library": {"deploy: takes release$": "`release=`", "has yield_bps$": "`yield_bps`"},
+    "library": {
+        "deploy: dispute_window is 3600 ": "`dispute_window=3600`",
+        "deploy: takes release$": "`release=`",
+        "has yield_bps$": "`yield_bps`",
+    },
     "json_keys": {
         r"cluster (list|view) --json: has (yieldBps|incomeUsd6|seconds|supply|until)$": "`yieldBps`"
     },

@@ -33,8 +33,6 @@ from contextlib import closing, suppress
 from pathlib import Path
 from typing import Any, Final
 
-import psutil
-
 _SSHD: Final = "/usr/sbin/sshd"
 _DRIVER: Final = Path("/proc/driver/nvidia/gpus")
 _MB: Final = 10**6
@@ -96,7 +94,8 @@ def main() -> None:
 
 def _default_mb_per_gpu() -> int:
     gpus = max(len(list(_DRIVER.glob("*/information"))), 1)
-    return int(psutil.virtual_memory().total) * _LEASED_PERCENT // 100 // gpus // _MB
+    total_bytes = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
+    return total_bytes * _LEASED_PERCENT // 100 // gpus // _MB
 
 
 def _open(folder: Path, grant: dict[str, Any], limit_mb: int) -> None:
@@ -228,19 +227,30 @@ async def _watch_memory(sandbox: Process, limit_mb: int, stop: asyncio.Event) ->
 
 def _exceeds(pid: int, limit_bytes: int) -> bool:
     """Whether the processes below bubblewrap, and their files in memory, exceed a limit."""
-    try:
-        init, *others = psutil.Process(pid).children(recursive=True)
-    except (psutil.NoSuchProcess, ValueError):
-        return False
+    processes = _descendants(pid)
     # Until the sandbox is built, its first process is alone, and sees the machine's files.
-    if not others:
+    if len(processes) < 2:
         return False
-    left = limit_bytes - _file_bytes(init.pid)
+    init, *others = processes
+    left = limit_bytes - _file_bytes(init)
     # Exact figures are slow to get. The quick ones count a shared page in each of its processes.
     return all(
-        sum(_process_bytes(process.pid, is_exact=is_exact) for process in others) > left
+        sum(_process_bytes(other, is_exact=is_exact) for other in others) > left
         for is_exact in (False, True)
     )
+
+
+def _descendants(pid: int) -> list[int]:
+    """List the processes below one, parents first. The plain package has no psutil."""
+    children: dict[int, list[int]] = {}
+    for name in filter(str.isdecimal, (entry.name for entry in Path("/proc").iterdir())):
+        with suppress(OSError, IndexError):
+            after_name = Path(f"/proc/{name}/stat").read_bytes().rpartition(b")")[2]
+            children.setdefault(int(after_name.split()[1]), []).append(int(name))
+    found = children.pop(pid, [])
+    for parent in found:
+        found.extend(children.pop(parent, []))
+    return found
 
 
 def _file_bytes(pid: int) -> int:
