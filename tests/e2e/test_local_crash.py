@@ -7,8 +7,11 @@ from pathlib import Path
 
 import httpx
 import psutil
+import pytest
 
 import rackstream
+from rackstream.dev.local_platform import host
+from tests.support.servers.forked_local import start_host_normally
 
 WORK = """
 import sys, httpx, rackstream
@@ -23,6 +26,13 @@ platform.as_account("TEST::3").pay("RACK", 123).send()
 print("done", flush=True)
 sys.stdin.read()
 """
+
+
+@pytest.fixture(autouse=True)
+def own_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "config"))
+    monkeypatch.setattr(host, "_start_process", start_host_normally)
 
 
 def post_hour(platform, uptime):
@@ -43,10 +53,8 @@ def kill_everything(program):
 
 
 def test_local__all_processes_killed__has_its_hours_and_payments_and_takes_the_next_post(
-    tmp_path, monkeypatch, capfd
+    capfd,
 ):
-    monkeypatch.chdir(tmp_path)
-    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "config"))
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
     with subprocess.Popen([sys.executable, "-c", WORK], **pipes) as program:
         assert "done\n" in iter(program.stdout.readline, "")
@@ -64,10 +72,8 @@ def test_local__all_processes_killed__has_its_hours_and_payments_and_takes_the_n
 
 
 def test_local__chain_reverted_behind_the_reporter__reports_its_hours_again_at_the_next_start(
-    tmp_path, monkeypatch, capfd
+    capfd,
 ):
-    monkeypatch.chdir(tmp_path)
-    monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "config"))
     with rackstream.local("rack", quiet=True) as platform:
         platform.create_cluster("Rack", "RACK", gpus=2, model="H100").send()
         post_hour(platform, uptime=1)

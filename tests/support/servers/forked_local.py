@@ -17,6 +17,9 @@ from rackstream.dev.localnet.launcher import Launcher
 from rackstream.kit.processes import service_environment
 from tests.support.servers.forked import ForkedProcess, settle_in
 
+start_host_normally = host._start_process
+"""For tests that read the host's messages: a forked host has the fork server's standard error."""
+
 
 def fork_local_systems() -> None:
     if sys.platform == "linux":
