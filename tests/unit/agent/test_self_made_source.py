@@ -1,15 +1,13 @@
 """The synthetic source, with only the settings that the manual names."""
 
-from rackstream.agent.__main__ import _source
+from rackstream.agent.__main__ import _trace_source
 from rackstream.settings.agent import AgentSettings, SourceKind
 
 NOW_MS = 1_800_000_000_000
 
 
 async def test_collect__no_anchor__sends_samples_of_now():
-    source = _source(
-        AgentSettings.model_construct(source=SourceKind.SELF_MADE), meter=None, after_ms=None
-    )
+    source = _trace_source(AgentSettings.model_construct(source=SourceKind.SELF_MADE), None)
     samples = []
     for minute in range(4):
         samples += (await source.collect(NOW_MS + minute * 60_000)).samples
