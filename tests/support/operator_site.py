@@ -6,17 +6,17 @@ import re
 from contextlib import chdir
 from fractions import Fraction
 from pathlib import Path
-
-import httpx
+from unittest.mock import patch
 
 from rackstream.chain.record import local_urls
 from rackstream.domain.signing.signatures import Signer
-from rackstream.domain.telemetry.epochs import epoch_at, epoch_end, epoch_start
+from rackstream.domain.telemetry.epochs import epoch_at, epoch_end, epoch_start, epoch_window_ms
 from rackstream.features.clusters import gpu_manifests
 from rackstream.features.shortcuts import hours
 from rackstream.hosting import config, hardware, serve, status
 from rackstream.hosting.checks.chain import _last_hour
 from rackstream.kit.cli.accounts import unlock
+from rackstream.types import EnergySource
 from tests.support.cli.hosting import run
 
 RENT = 2
@@ -108,13 +108,15 @@ class Site:
         await hours.move_clock(chain, epoch_end(epoch) - 5)
         registered = gpu_manifests.download(self.reporter, 1, epoch)
         for machine, uuids in self.running.items():
-            signer = Signer(unlock("agent", self.file(machine).keys / "agent.json"))
+            key = unlock("agent", self.file(machine).keys / "agent.json")
             # An agent leaves out the GPUs that are not registered for it.
-            own = registered.agent_gpus(signer.address)
+            own = registered.agent_gpus(Signer(key).address)
             idle = {gpu.uuid: IDLE for gpu in own if gpu.uuid in uuids}
-            async with httpx.AsyncClient() as http:
-                for batch in agent._batches(registered, epoch, idle, signer) if idle else ():
-                    await hours._post_batch(http, self.reporter, batch)
+            if samples := hours.cluster_samples(registered, epoch, idle):
+                period = range(*epoch_window_ms(epoch))
+                with patch.object(hours, "well_known_key", return_value=key):
+                    batches = agent.sign(1, samples, period, 0, EnergySource.MODELLED)
+                await agent.deliver(batches)
         await agent.finish([1], epoch)
         return await _last_hour(chain, 1)
 
