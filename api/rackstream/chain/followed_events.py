@@ -78,13 +78,7 @@ class FollowedEvents:
                 self._anchor = None
                 self._events = []
                 self._times = {}
-            young_blocks = await client.blocks_in(SETTLED)
-            if self._anchor:
-                settled = block - young_blocks
-                await self._keep(settled // _ALIGNED_BLOCKS * _ALIGNED_BLOCKS)
-            elif block - self._next >= young_blocks:
-                await self._keep(min(block, max(block, client.newest) - young_blocks))
-            young = await self._read(self._next, block) if self._next <= block else []
+            young = await self._advance(block) if self._next <= block else []
             if self._total is not None:
                 young = await self._complete(self._total, young, block)
             return self._events, self._count_until(block), young
@@ -129,12 +123,26 @@ class FollowedEvents:
                 return True
         return (await client.block(anchor.number)).hash != anchor.hash
 
-    async def _keep(self, settled: int) -> None:
-        """Extend the cache up to the block `settled`."""
-        if self._next <= settled:
-            self._anchor = await self._contract.client.block(settled)
-            self._events += await self._read(self._next, settled)
-            self._next = settled + 1
+    async def _advance(self, block: int) -> list[DecodedEvent]:
+        """Read the new events up to `block`. Cache the settled ones, and return the others."""
+        settled = await self._last_to_cache(block)
+        if settled < self._next:
+            return await self._read(self._next, block)
+        anchor = await self._contract.client.block(settled)
+        events = await self._read(self._next, block)
+        self._anchor = anchor
+        self._events += [event for event in events if event.log.block_number <= settled]
+        self._next = settled + 1
+        return [event for event in events if event.log.block_number > settled]
+
+    async def _last_to_cache(self, block: int) -> int:
+        client = self._contract.client
+        young_blocks = await client.blocks_in(SETTLED)
+        if self._anchor:
+            return (block - young_blocks) // _ALIGNED_BLOCKS * _ALIGNED_BLOCKS
+        if block - self._next < young_blocks:
+            return -1
+        return min(block, max(block, client.newest) - young_blocks)
 
     async def _read(self, first: int, last: int) -> list[DecodedEvent]:
         contract = self._contract

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from types import SimpleNamespace
 from typing import Any, cast
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -133,6 +134,21 @@ async def test_run_once__node_does_not_return_the_block__index_kept(refusal):
     with pytest.raises(RackstreamError):
         await reporter.indexer(NodeAnswering(refusal)).run_once()
     assert reporter.times_cleared == 0
+
+
+@pytest.mark.parametrize(("seconds", "reads"), [(45, 1), (46, 2)])
+async def test_run_once__regular_blocks__waits_for_its_interval(seconds, reads):
+    reporter = NewReporter()
+    reporter.position = AsyncMock(return_value=POSITION)
+    client = SimpleNamespace(has_regular_blocks=True)
+    indexer = replace(reporter.indexer(client), interval_seconds=45)
+    await indexer.run_once()
+
+    later = Block(HEAD_BLOCK.number, HEAD_BLOCK.time + seconds, HEAD_BLOCK.hash, b"", 1)
+    indexer.watch.current = lambda: ChainSnapshot(later, 1, (), 1, {})
+    await indexer.run_once()
+
+    assert reporter.position.await_count == reads
 
 
 async def test_run_once__node_behind_the_index__index_kept():

@@ -74,7 +74,8 @@ class ReportIndexer:
     """Copies the reports posted on chain into the database, and fetches the batches behind them.
 
     `first_block` is the block in which the oracle was deployed. `on_cleared` is called whenever
-    the index was deleted after a reorganisation.
+    the index was deleted after a reorganisation. If blocks come regularly, `interval_seconds` of
+    them are read at once, because a provider bills each request.
     """
 
     watch: ChainWatch
@@ -88,6 +89,7 @@ class ReportIndexer:
     metrics: Metrics
     confirmations: int | None
     first_block: int
+    interval_seconds: float = 0
     on_cleared: Callable[[], None] = lambda: None
 
     def __post_init__(self) -> None:
@@ -130,9 +132,15 @@ class ReportIndexer:
     async def _index_new_blocks(self) -> None:
         async with self._indexing:
             snapshot = self.watch.current()
-            if snapshot is not self._indexed:
+            if self._is_due(snapshot):
                 await self._index(snapshot)
                 self._indexed = snapshot
+
+    def _is_due(self, snapshot: ChainSnapshot) -> bool:
+        indexed = self._indexed
+        if indexed is None or not self.watch.client.has_regular_blocks:
+            return snapshot is not indexed
+        return snapshot.block.time > indexed.block.time + self.interval_seconds
 
     async def _index(self, snapshot: ChainSnapshot) -> None:
         target = snapshot.block.number - await depth_of(self.watch.client, self.confirmations)
