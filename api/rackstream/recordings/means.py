@@ -11,6 +11,7 @@ from typing import TypeVar
 from rackstream.domain.telemetry.epochs import EPOCH_MS
 from rackstream.domain.telemetry.samples import Sample
 from rackstream.domain.telemetry.xids import UNAVAILABLE
+from rackstream.errors import InvalidInput
 from rackstream.types import BPS, EPOCH_SECONDS, GpuId
 
 
@@ -22,14 +23,16 @@ class Means:
     utilisation: Fraction
     watts: Fraction
 
-    def power_warning(self, idle_watts: int) -> str | None:
-        """Warn of a power that is so low that it was probably meant in kilowatts."""
-        if not 0 < 10 * self.watts < self.uptime * idle_watts:
-            return None
-        return (
-            f"watts is {float(self.watts):g}, but one of these GPUs draws {idle_watts} W even when"
-            " idle. Give watts, not kilowatts."
-        )
+    def check_power(self, field: str, idle_watts: int) -> None:
+        """Refuse a power that is so low that it was meant in kilowatts. Raises InvalidInput."""
+        minimum = self.uptime * idle_watts / 10
+        if 0 < self.watts < minimum:
+            raise InvalidInput(
+                f"{field} is {float(self.watts):g}, but such a GPU draws {idle_watts} W even when"
+                " idle. Give watts, not kilowatts",
+                value=float(self.watts),
+                limit=float(minimum),
+            )
 
 
 _M = TypeVar("_M", bound=Means)

@@ -156,7 +156,7 @@ class Coverage:
             track.reading = readings[name]
             track.length_ms = len(period)
             track.is_named = name in post.named
-        warnings = list(self._warnings(readings, gaps_ms, period.stop if is_full_hour else 0))
+        warnings = list(self._warnings(gaps_ms, period.stop if is_full_hour else 0))
         if is_cut:
             warnings.append(f"Only the time since {_utc(self.closed_ms)} counts. {BE_PUNCTUAL}.")
         self.close_until(now_ms)
@@ -204,9 +204,7 @@ class Coverage:
         if means.is_estimated:
             self.state.estimated_until_ms = max(self.state.estimated_until_ms, period.stop)
 
-    def _warnings(
-        self, readings: Mapping[str, PostedMeans], gaps_ms: list[int], hour_end_ms: int
-    ) -> Iterator[str]:
+    def _warnings(self, gaps_ms: list[int], hour_end_ms: int) -> Iterator[str]:
         if gaps_ms:
             yield (
                 f"{counted(len(gaps_ms), 'GPU')} had no reading for up to"
@@ -218,10 +216,6 @@ class Coverage:
                 f"The hour stays open for {counted(waiting, 'GPU')} without a reading. That is"
                 f' downtime after {LATE_MS // 1_000} seconds. {{"gpu": "*"}} stands for all others.'
             )
-        for name, means in readings.items():
-            if too_low := means.power_warning(self.gpus[name].idle_watts or 0):
-                yield too_low
-                break
 
 
 def hour_start(at_ms: int) -> int:
