@@ -16,6 +16,7 @@ BREAKS = {
         "deploy: --dispute-window is 3600 ": "`--dispute-window 3600`",
     },
     "verbs": {
+        "loan refinance: --grace-days is 60 ": "`--grace-days 60`",
         "offering refund: --pay-lost-wallet ": "`offering refund --pay-lost-wallet`",
         "platform deploy: --release ": "`deploy --release`",
         "platform deploy: --dispute-window is 3600 ": "`--dispute-window 3600`",
@@ -24,7 +25,9 @@ BREAKS = {
         "deploy: dispute_window is 3600 ": "`dispute_window=3600`",
         "deploy: takes release$": "`release=`",
         "has yield_bps$": "`yield_bps`",
+        "refinance: grace_days is 60 ": "`grace_days=60`",
     },
+    "console": {"refinance: grace_days is 60 ": "`grace_days=60`"},
     "json_keys": {
         r"cluster (list|view) --json: has (yieldBps|incomeUsd6|seconds|supply|until)$": "`yieldBps`"
     },

@@ -123,7 +123,6 @@ async def get_refinance(
         periods=count,
         repayment="level",
         lend_until=(await platform.now() // DAY_SECONDS + day_count + 1) * DAY_SECONDS,
-        grace_days=60,
         agent=parse_address(agent.strip(), "agent") if agent.strip() else None,
     )
     return await simulated_step(request, consents.agree, cluster_id, call)

@@ -2,6 +2,7 @@
 
 import io
 import re
+from dataclasses import replace
 
 import pytest
 from ape import chain
@@ -9,6 +10,7 @@ from rich.console import Console
 
 from rackstream.chain import roles
 from rackstream.console.investor_verbs import InvestorConsole
+from rackstream.features.loans.contract import Facility
 from rackstream.features.votes import plans
 from rackstream.features.votes.tasks import VoteTasks
 from rackstream.formatting import utc
@@ -413,6 +415,29 @@ def test_refinance__holders_agree__new_lenders_repay_the_old_loan(
     assert "Warning" not in terminal.ok("loan view 1")
     assert financed_cluster.facility.debtUsd6() == 0
     assert financed_cluster.raised.vehicle.leadAgent()[0] == holder
+
+
+def test_refinance__longer_grace_period__is_kept_and_changes_are_named(
+    terminal, issuer, monkeypatch
+):
+    """The old loan is at 12 %. It is read as if its grace period were 120 days."""
+    read_loan = Facility.loan
+
+    async def with_long_grace(facility, **at):
+        state = await read_loan(facility, **at)
+        return replace(state, terms=replace(state.terms, grace_seconds=120 * DAY))
+
+    monkeypatch.setattr(Facility, "loan", with_long_grace)
+    until = utc(int(chain.pending_timestamp) + 30 * DAY)[:10]
+    line = f"loan refinance 1 --dry-run --periods 24 --lend-until {until} --beyond-income"
+
+    kept = terminal.run(f"{line} --rate-bps 600", issuer).stderr
+    shortened = terminal.run(f"{line} --rate-bps 1200 --grace-days 60", issuer).stderr
+
+    assert "annual interest is 6.00 %, instead of 12.00 %" in kept
+    assert "grace period is" not in kept
+    assert "grace period is 60 days, instead of 120 days" in shortened
+    assert "annual interest is" not in shortened
 
 
 def test_refinance__nothing_is_owed__is_refused(terminal, recorded_scenario, issuer):

@@ -155,6 +155,8 @@ async def claim(run: Run, cluster_id: int, owner: Address | None) -> None:
         run.say(f"{lender} has nothing to claim from loans of cluster {cluster_id}", paidUsd6="0")
 
 
+_GRACE_HELP: Final = "How late a payment may be before the loan is in default."
+
 _term_options = option_group(
     click.option(
         "--rate-bps",
@@ -179,14 +181,6 @@ _term_options = option_group(
         "--lend-until", type=UtcTime(), required=True, help="Lenders can lend until then (UTC)."
     ),
     click.option(
-        "--grace-days",
-        type=click.IntRange(*GRACE_DAYS),
-        default=60,
-        show_default=True,
-        help="How late a payment may be before the loan is in default. Choose 120 if customers"
-        " pay invoices in arrears.",
-    ),
-    click.option(
         "--agent",
         type=Wallet(),
         help="Before contract release 0.5.0: who acts for lenders.",
@@ -208,6 +202,13 @@ _term_options = option_group(
 @loan_option
 @click.option("--principal", type=SixDecimals(), required=True, help="The maximum to borrow.")
 @_term_options
+@click.option(
+    "--grace-days",
+    type=click.IntRange(*GRACE_DAYS),
+    default=60,
+    show_default=True,
+    help=f"{_GRACE_HELP} Choose 120 if customers pay invoices in arrears.",
+)
 @click.option(
     "--payee", type=Wallet(), help="The supplier, who gets the money. Default: the offering’s."
 )
@@ -247,6 +248,11 @@ async def propose(
     help="The maximum to borrow. Default: enough for the whole debt.",
 )
 @_term_options
+@click.option(
+    "--grace-days",
+    type=click.IntRange(*GRACE_DAYS),
+    help=f"{_GRACE_HELP} Default: as for the old loan.",
+)
 async def refinance(run: Run, /, cluster_id: int, rank: int | None, **terms: Any) -> None:
     """Propose a new loan whose deposits repay an old one. This counts as your consent.
 

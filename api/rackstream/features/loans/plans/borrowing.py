@@ -29,7 +29,7 @@ from rackstream.features.offerings.contract import Vehicle
 from rackstream.features.offerings.creation import first_period_usd6
 from rackstream.features.offerings.reader.offerings import OfferingReader, payment_limit_bps
 from rackstream.features.offerings.reader.vehicles import vehicle_of
-from rackstream.formatting import UNIT, at_least, dollars, percent, price
+from rackstream.formatting import UNIT, at_least, counted, dollars, percent, price
 from rackstream.option_names import option, switch
 from rackstream.types import BPS, DAY_SECONDS, Address, ClusterId
 
@@ -57,6 +57,11 @@ class WantedLoan:
     grace_days: int
     payee: Address
     agent: Address | None = None
+
+    def service(self, starts_at: int) -> DebtService:
+        """The repayment schedule, if the whole principal is lent."""
+        table = tuple(REPAYMENTS[self.repayment](self.rate_bps, self.periods))
+        return DebtService(self.principal_usd6, self.rate_bps, starts_at, table)
 
 
 async def opening(
@@ -122,9 +127,7 @@ async def _compare_with_income(
     block = await platform.client.scanned_head()
     reading = await reader.read(cluster_id, block)
     since = block.time - PERIOD_SECONDS
-    table = tuple(REPAYMENTS[loan.repayment](loan.rate_bps, loan.periods))
-    service = DebtService(loan.principal_usd6, loan.rate_bps, block.time, table)
-    burden = service.burden_up(block.time)
+    burden = loan.service(block.time).burden_up(block.time)
     due = burden
     other_loans = reading.loans if reading else ()
     for other in other_loans:
@@ -170,6 +173,7 @@ async def refinancing(
     rank: int | None,
     *,
     principal_usd6: int | None = None,
+    grace_days: int | None = None,
     without_refinancing: bool = False,
     beyond_income: bool = False,
     outside_agent: bool = False,
@@ -178,8 +182,8 @@ async def refinancing(
     """Build the call that opens a spare facility, whose new loan repays the loan of this rank.
 
     `terms` are the other fields of WantedLoan. By default, the principal is the old debt plus the
-    interest on it until `lend_until`, rounded up to a multiple of $1,000. Raises Conflict if the
-    loan cannot be refinanced. Also raises the errors of `opening`.
+    interest on it until `lend_until`, rounded up to a multiple of $1,000, and the grace period is
+    the old loan's. Raises Conflict if the loan cannot be refinanced, and the errors of `opening`.
     """
     vehicle = await vehicle_of(platform, cluster_id)
     old = await facility_of(vehicle, rank)
@@ -196,13 +200,16 @@ async def refinancing(
             value=old.address,
         )
     debt = await old.debt_usd6(block=NEXT_BLOCK)
-    rate_bps = (await old.loan()).terms.rate_bps
+    old_terms = (await old.loan()).terms
+    rate_bps = old_terms.rate_bps
+    if grace_days is None:
+        grace_days = -(-old_terms.grace_seconds // DAY_SECONDS)
     if principal_usd6 is None:
         seconds = max(terms["lend_until"] - await platform.now(), 0)
         needed = debt + interest_up(debt, rate_bps, seconds)
         rounded = -(-needed // _PRINCIPAL_STEP_USD6) * _PRINCIPAL_STEP_USD6
         principal_usd6 = min(rounded, await spare.read("PRINCIPAL_LIMIT_USD6"))
-    loan = WantedLoan(principal_usd6, payee=old.address, **terms)
+    loan = WantedLoan(principal_usd6, grace_days=grace_days, payee=old.address, **terms)
     call = await _open(platform, vehicle, spare, loan, without_refinancing, outside_agent)
     warnings = await _compare_with_income(platform, ClusterId(cluster_id), loan, beyond_income)
     note = (
@@ -211,7 +218,33 @@ async def refinancing(
     )
     if await keeps_promises(vehicle):
         note += " One deposit must repay all of it, so the principal must cover the debt."
-    return replace(call, notes=[note, *warnings])
+    changes = await _changed_terms(platform, ClusterId(cluster_id), loan)
+    return replace(call, notes=[note, *changes, *warnings])
+
+
+async def _changed_terms(platform: Platform, cluster_id: ClusterId, new: WantedLoan) -> list[str]:
+    """Name each term in which a new loan differs from the rest of the loan that it repays."""
+    block = await platform.client.scanned_head()
+    reading = await LoanReader(platform).read(cluster_id, block)
+    assert reading is not None
+    old = next(loan for loan in reading.loans if loan.address == new.payee)
+    before = _main_terms(old.service, old.state.terms.grace_seconds, block.time)
+    after = _main_terms(new.service(block.time), new.grace_days * DAY_SECONDS, block.time)
+    return [
+        f"Changed: {name} is {after[name]}, instead of {value}."
+        for name, value in before.items()
+        if value != after[name]
+    ]
+
+
+def _main_terms(service: DebtService, grace_seconds: int, now: int) -> dict[str, str]:
+    payments = [part.amount_usd6 for part in service.instalments() if part.due_at > now]
+    return {
+        "the annual interest": percent(service.rate_bps, BPS),
+        "the grace period": counted(grace_seconds // DAY_SECONDS, "day"),
+        "the number of payments to come": str(len(payments)),
+        "the largest payment to come": dollars(max(payments, default=0)),
+    }
 
 
 async def _open(
