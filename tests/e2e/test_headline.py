@@ -10,6 +10,7 @@ from random import Random
 import pytest
 
 import rackstream
+from rackstream.features.income import advance_payments
 from tests.e2e.test_simulate import run
 from tests.support.features.deal_files import write_deal
 
@@ -90,7 +91,11 @@ def test_headline__a_year_is_booked_and_cancelled_for_a_fee__stays(platform):
     assert any(note.startswith("One-off payments of $1") for note in after.notes)
 
 
-def test_headline__rent_is_paid_a_year_ahead__falls_and_orders_say_until_when(platform):
+def test_headline__rent_is_paid_a_year_ahead__falls_and_orders_say_until_when(
+    platform, monkeypatch
+):
+    """`pay` refuses such an advance, but the contract takes it from any other program."""
+    monkeypatch.setattr(advance_payments, "_MAX_DAYS_AHEAD", 365)
     before = platform.outlook("SPLIT")
     today = platform.advance(seconds=1).date()
     last_day = today + timedelta(days=364)
