@@ -101,7 +101,7 @@ def test_chat__own_conversation__costs_the_cached_price(sale):
 
     answer = sale.post(CHAT, model="llama-smol", messages=messages, max_tokens=1)
 
-    cached, _ = charged_tokens(sale, first)
+    cached = sale.receipt(first.headers["Receipt-Id"])["inputTokens"]
     total = answer.json()["usage"]["prompt_tokens"]
     price = (cached * CACHED_PRICE + (total - cached) * FLOOR.input) // total
     assert sale.receipt(answer.headers["Receipt-Id"])["inputPrice"] == price
