@@ -313,7 +313,7 @@ async def test_claim__frozen_since_the_page_was_loaded__is_refused_before_signin
     await payout_row.locator("[data-sign=claim]").click()
 
     await expect(payout_row.locator(".note")).to_contain_text(
-        "A legal order has frozen this address"
+        "A legal order has frozen or replaced"
     )
     assert not wallet.sent()
 
@@ -328,7 +328,7 @@ async def test_claim__frozen_after_signing__says_the_contracts_reason(
 
     await expect(payout_row.locator(".note")).to_contain_text("The transaction failed")
     await expect(payout_row.locator(".note")).to_contain_text(
-        "A legal order has frozen this address"
+        "A legal order has frozen or replaced"
     )
 
 

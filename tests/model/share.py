@@ -34,6 +34,7 @@ class ShareModel(StreamModel):
     pledges: dict[str, dict[str, Pledge]] = field(default_factory=lambda: defaultdict(dict))
     """By owner and taker, the oldest first."""
     successors: dict[str, str] = field(default_factory=dict)
+    payees: dict[str, str] = field(default_factory=dict)
 
     # ------------------------------------------------------------------ questions
 
@@ -77,6 +78,11 @@ class ShareModel(StreamModel):
     def is_held(self, owner: str) -> bool:
         """Whether `owner` can take nothing out."""
         return self.frozen[owner] >= ALL
+
+    def has_lost_payee(self, owner: str) -> bool:
+        """Whether `owner` has named a wallet for its income that was then recovered."""
+        payee = self.payees.get(owner, owner)
+        return payee != owner and payee in self.successors
 
     def paid(self, payee: str) -> str:
         """Who is paid what is assigned to `payee`."""

@@ -128,11 +128,16 @@ class Run:
             self.model.transfer(sender, to, amount)
 
     def claim(self, holder: str) -> None:
-        """Pay `holder` what it has; refused where that is less than a unit or all is frozen."""
+        """Pay `holder` what it has; refused for less than a unit, a freeze or a lost payee."""
         before = self.ask("claimedUsd6", holder)
         done = self.act(self.stage.waterfall, "claimFor", holder)
         paid = self.ask("claimedUsd6", holder) - before
-        self._claimed(holder, paid, done, self.model.is_held(holder))
+        is_held = self.model.is_held(holder) or self.model.has_lost_payee(holder)
+        self._claimed(holder, paid, done, is_held)
+
+    def set_payee(self, holder: str, payee: str) -> None:
+        if self.act(holder, "setPayee", payee):
+            self.model.payees[holder] = payee
 
     def claim_assigned(self, owner: str, payee: str) -> None:
         """Pay `payee`, or who succeeded it, what it has of the owner's income."""
@@ -344,7 +349,9 @@ def _do(run: Run, operation: tuple[Any, ...]) -> None:
         run.transfer(sender, to, int(model.balances[sender] * arguments[2]))
     elif kind == "claim":
         run.claim(holders[arguments[0]])
-    elif kind in ("delegate", "setPayee"):
+    elif kind == "setPayee":
+        run.set_payee(holders[arguments[0]], holders[arguments[1]])
+    elif kind == "delegate":
         run.act(holders[arguments[0]], kind, holders[arguments[1]])
     elif kind == "burn":
         holder = holders[arguments[0]]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Iterable, Sequence
 from itertools import pairwise
 
@@ -66,10 +67,11 @@ class HolderFlows:
             if row.reading.cluster_id == self._cluster_id:
                 flows.append(CashFlow(block.time, row.reading.refundable_usd6))
         if moves:
-            flows += await self._income(
-                shares, wallets, await self._events.time_of(moves[0]), block
+            since = await self._events.time_of(moves[0])
+            income, proceeds = await asyncio.gather(
+                self._income(shares, wallets, since, block), self._sale_proceeds(family, block)
             )
-            flows += await self._sale_proceeds(family, block)
+            flows += income + proceeds
         holding = Holding()
         unpriced = SUBSCRIBING if account.is_token_issue(self._cluster_id) else ()
         if has_bought := any(entry.units > 0 for entry in entries if entry.kind not in unpriced):
