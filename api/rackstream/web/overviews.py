@@ -1,6 +1,6 @@
 """Refreshes cluster lists in the background, because each list needs hundreds of chain reads.
 
-1. From the server's start, the first pages are read once a minute, with time for every part.
+1. From the server's start, the first pages are read every five minutes, with time for every part.
 2. A visitor gets the last complete list at once, and starts the next reading. An outdated list is
    dropped if one of its clusters has a new final hour.
 3. Only if there is none, the visitor gets what can be read quickly. That is never cached.
@@ -32,8 +32,8 @@ _CHECK_SECONDS: Final = 0.5
 
 # These three are multiples of `cache_seconds`, which is 3 by default.
 _OUTDATED: Final = 2
-_IDLE: Final = 20
-_OLDEST: Final = 3 * _IDLE
+_IDLE: Final = 100
+_OLDEST: Final = 2 * _IDLE
 
 ReadValues = Callable[[Site, BlockReader, int], Awaitable[dict[str, Any]]]
 """A function that reads a template's values for the clusters after a given id."""

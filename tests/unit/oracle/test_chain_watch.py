@@ -73,3 +73,18 @@ async def test_refresh__several_clusters__are_read_together(watch, oracle, scena
     assert snapshot.next_epochs == {cluster_id: oracle.nextEpoch(cluster_id) for cluster_id in ids}
     assert len(set(snapshot.next_epochs.values())) == 4
     assert execute.call_count == 1 + 2
+
+
+async def test_refresh__known_cluster_is_reverted__takes_one_request_and_drops_it(
+    watch, scenario, holder
+):
+    with restored_chain():
+        scenario.live_cluster([holder], [SHARE])
+        assert (await watch.refresh()).next_epochs
+    chain.mine()
+
+    with patch.object(watch.client, "execute", wraps=watch.client.execute) as execute:
+        snapshot = await watch.refresh()
+
+    assert (snapshot.cluster_count, snapshot.next_epochs) == (0, {})
+    assert execute.call_count == 1

@@ -10,7 +10,7 @@ from typing import Final, TypeVar
 
 from cachetools import FIFOCache
 
-from rackstream.chain.batches import read_together
+from rackstream.chain.batches import read_each, read_together
 from rackstream.chain.platform import Platform
 from rackstream.chain.record.reporter_sets import ReporterSets
 from rackstream.chain.views import Block, Cluster, ClusterSpec, ClusterStatus
@@ -158,17 +158,23 @@ class ChainWatch:
             return previous
         oracle = self.oracle
         # Read the reporters every time: on another fork, the same set id can have other members.
-        set_id, reporters, count = await read_together(
-            self.client,
-            [(oracle, "reporterSetId"), (oracle, "reporters"), (self.registry, "clusterCount")],
-            block.number,
+        general = [
+            (oracle, "reporterSetId"),
+            (oracle, "reporters"),
+            (self.registry, "clusterCount"),
+        ]
+        # The known clusters share that request. One that a reorganisation has removed gives 0.
+        known = range(1, previous.cluster_count + 1 if previous else 1)
+        set_id, reporters, count, *epochs = await read_together(
+            self.client, [*general, *((oracle, "nextEpoch", key) for key in known)], block.number
         )
-        ids = [ClusterId(number) for number in range(1, count + 1)]
-        epochs = await read_together(
-            self.client, [(oracle, "nextEpoch", cluster_id) for cluster_id in ids], block.number
+        new = await read_each(
+            oracle, "nextEpoch", of=range(known.stop, count + 1), block=block.number
         )
         measured = {
-            number: Epoch(epoch) for number, epoch in zip(ids, epochs, strict=True) if epoch
+            ClusterId(number): Epoch(epoch)
+            for number, epoch in enumerate([*epochs, *new.values()], start=1)
+            if epoch
         }
         return ChainSnapshot(
             block=block,
