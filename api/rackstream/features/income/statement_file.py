@@ -15,6 +15,7 @@ from rackstream.features.income.statements.lines import Line, Summary
 from rackstream.features.income.statements.litellm import is_litellm
 from rackstream.features.income.statements.table import MAX_ROWS, TableReader
 from rackstream.features.income.statements.vast import is_vast, read_earnings
+from rackstream.garbage_collection import without_garbage_collection
 from rackstream.tables.columns import Column, with_layout
 from rackstream.tables.files import table_lines
 from rackstream.tables.header import HEADER_ROWS, Header
@@ -25,6 +26,7 @@ _MAX_LINES: Final = 10 * MAX_ROWS
 """Leaves room for headings, empty lines and cells of several lines."""
 
 
+@without_garbage_collection()
 def read_statement(
     path: Path,
     today: int,

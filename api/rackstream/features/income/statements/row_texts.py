@@ -23,6 +23,7 @@ _TEXT_HEADING: Final = re.compile(
     "description|memo|details|narrative|payer|payee|counterparty|customer|client|name|^from$"
 )
 _WORD: Final = re.compile(r"[^\W\d]{2}")
+_WHOLE_NUMBER: Final = re.compile(r"0*(\d+)(?:[.,]0+)?")
 _SAYS_NOTHING: Final = ("usd", "true", "false")
 _DESCRIBING_CELLS: Final = 2
 
@@ -87,6 +88,7 @@ def spelled(text: str) -> str:
 
     The result identifies lines that are already paid, so this function must never change.
     """
-    text = re.sub(r"""^'|^="(.*)"$""", r"\1", text)
-    number = re.fullmatch(r"0*(\d+)(?:[.,]0+)?", text)
+    if text.startswith(("'", "=")):
+        text = re.sub(r"""^'|^="(.*)"$""", r"\1", text)
+    number = _WHOLE_NUMBER.fullmatch(text)
     return number[1] if number else text
