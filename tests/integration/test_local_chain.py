@@ -284,6 +284,33 @@ def test_start__journal_has_an_impersonated_transaction__keeps_the_earlier_block
         anvil.stop()
 
 
+def test_start__a_client_sends_before_it_returns__the_journal_has_that_block(tmp_path, monkeypatch):
+    port = standing_ports(1)[0]
+    anvil = JournaledAnvil(port, tmp_path / "anvil.json", tmp_path / "log", genesis_time=GENESIS)
+
+    def send(*_):
+        transaction = {"from": rpc(port, "eth_accounts")[0], "to": SOMEBODY, "value": "0x7"}
+        rpc(port, "eth_sendTransactionSync", transaction)
+
+    anvil.start()
+    try:
+        anvil.checkpoint()
+        anvil.stop()
+        with monkeypatch.context() as patch:
+            patch.setattr(anvil, "mine", send)
+            anvil.start()
+        send()
+        anvil.checkpoint()
+        anvil.stop()
+
+        anvil.start()
+
+        assert anvil.recovery.lost == []
+        assert int(rpc(port, "eth_getBalance", SOMEBODY, "latest"), 16) == 14
+    finally:
+        anvil.stop()
+
+
 async def test_start__journaled_anvil_killed_twice__has_the_same_blocks(tmp_path, supervisor):
     anvil = JournaledAnvil(
         standing_ports(1)[0], tmp_path / "anvil.json", tmp_path / "anvil.log", genesis_time=GENESIS

@@ -127,6 +127,8 @@ class Anvil:
         self.port = port
         self.url = f"http://{HOST}:{port}"
         self.generation = 0
+        self._restored_number = 0
+        """The newest block of the checkpoint that the last start has loaded."""
         self._state = state
         self._history = state.with_suffix(".history")
         self._genesis_time = genesis_time
@@ -147,7 +149,9 @@ class Anvil:
         if self.generation and not restored:
             raise ProcessFailure("anvil died before its first checkpoint, so it cannot be restored")
         # The clock of a restored chain must not go back.
-        clock = newest_block(self._state)[1] if restored else self._genesis_time
+        self._restored_number, clock = (
+            newest_block(self._state) if restored else (0, self._genesis_time)
+        )
         command = [
             "anvil",
             "--silent",

@@ -91,8 +91,8 @@ class JournaledAnvil(Anvil):
                 self._journal.unlink(missing_ok=True)
                 super().start()
                 if is_restored:
-                    number = _number(_block(self.port, "latest")) - self._confirmations
-                    self._saved = _block(self.port, hex(number))
+                    # Clients may have added blocks already, which the files lack.
+                    self._saved = _block(self.port, hex(self._restored_number))
             except (NodeGone, RpcRefused) as error:
                 raise ProcessFailure(f"anvil could not be restored: {error}") from error
 
