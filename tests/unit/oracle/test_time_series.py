@@ -133,6 +133,14 @@ async def test_points__settled_metrics__replace_the_sums_but_not_the_samples_by_
     assert point.is_corrected == by_gpu.is_corrected == is_corrected
 
 
+def test_total_of__points_with_parts_of_a_second__rounds_once():
+    half_busy = Measured(1_000, 1_000, busy_bps_ms=5_000_000, billable_bps_ms=0, energy_mj=0)
+    points = [time_series.Point(second, second + 1, half_busy, 700) for second in range(4)]
+
+    assert points[0].figures.busy_gpu_seconds == 0
+    assert time_series.total_of(points).busy_gpu_seconds == 2
+
+
 def test_points__a_million_gpus_and_a_step_of_a_day__does_not_overflow():
     """Each GPU is available half the time, and draws 500 W."""
     gpu_ms = 1_000_000 * 300_000

@@ -18,7 +18,7 @@ from rackstream.oracle.queries.reports import (
     ClusterReportDetail,
     SampleProof,
 )
-from rackstream.oracle.queries.time_series import Point
+from rackstream.oracle.queries.time_series import Point, total_of
 from rackstream.oracle.samples.ingest import Accepted
 from rackstream.service.web.cluster_models import Meters, Specification
 from rackstream.store.posted_reports import CountedEpoch
@@ -70,14 +70,10 @@ def series(
             "from": start,
             "to": end,
             "step": step,
-            "total": figures(_sum_of([point.figures for point in points])),
+            "total": figures(total_of(points)),
             "points": [_point(point) for point in points],
         }
     )
-
-
-def _sum_of(parts: Sequence[Totals]) -> Totals:
-    return Totals(*(sum(getattr(part, name) for part in parts) for name in Totals._fields))
 
 
 def _point(point: Point) -> dict[str, object]:

@@ -116,7 +116,7 @@ class MetricSeries(Model):
     from_: int = Field(alias="from")
     to: int = Field(description="The end of the period, in Unix seconds.")
     step: int = Field(description="The time that each point covers, in seconds.")
-    total: Figures = Field(description="The sum of the points, each of which is rounded down.")
+    total: Figures = Field(description="The sum of the points, before they are rounded down.")
     points: list[Point]
 
 
