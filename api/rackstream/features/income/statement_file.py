@@ -15,9 +15,9 @@ from rackstream.features.income.statements.lines import Line, Summary
 from rackstream.features.income.statements.litellm import is_litellm
 from rackstream.features.income.statements.table import MAX_ROWS, TableReader
 from rackstream.features.income.statements.vast import is_vast, read_earnings
-from rackstream.garbage_collection import without_garbage_collection
 from rackstream.tables.columns import Column, with_layout
 from rackstream.tables.files import table_lines
+from rackstream.tables.garbage_collection import without_garbage_collection
 from rackstream.tables.header import HEADER_ROWS, Header
 from rackstream.tables.layout import NO_LAYOUT, Layout
 from rackstream.tables.rows import header_of
