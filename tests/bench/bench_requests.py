@@ -19,8 +19,10 @@ IDLE_SECONDS = int(os.environ.get("RACKSTREAM_BENCH_IDLE_SECONDS", "360"))
 
 def set_up(machine: Machine) -> None:
     """Follow the page, buy one answer, and make a backup."""
-    provider, started = machine.provider, time.monotonic()
-    provider.per_second, provider.lag = 10, 2
+    provider = machine.provider
+    provider.per_second = 10
+    provider.lag = 2
+    started = time.monotonic()
     machine.init()
     assert "matches rackstream.toml" in machine.run(APPLY)
     print(f"\napply: {time.monotonic() - started:.0f} s, {dict(provider.counts)}")
