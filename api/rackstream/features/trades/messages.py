@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 from rackstream.chain.contracts import DecodedEvent
@@ -92,43 +92,26 @@ def describe_take(offer: ShareOffer, units: int) -> str:
 
 
 def warn_maker(offer: ShareOffer, quotes: Quotes) -> list[Risk]:
-    """Warn if a new offer's price is far from the market, or if the maker could trade at once at
-    that price or better by taking an existing offer."""
-    warnings = _far_from(offer.price_usd6, _side(quotes, is_sale=not offer.is_sale), quotes)
+    """Warn if the maker could trade at once at that price or better by taking an existing offer."""
     best = quotes.bid if offer.is_sale else quotes.ask
-    if best and best.terms.maker != offer.maker:
-        if offer.is_sale:
-            verb = "sell"
-            is_as_good = best.terms.price_usd6 >= offer.price_usd6
-        else:
-            verb = "buy"
-            is_as_good = best.terms.price_usd6 <= offer.price_usd6
-        if is_as_good:
-            warnings.append(
-                grave_risk(
-                    f"You can {verb} now for"
-                    f" {price(best.terms.price_usd6)} per share, up to {share_count(best.covered)}."
-                    " Offers are not matched: yours would wait until somebody takes it."
-                )
-            )
-    return warnings
+    if best is None or best.terms.maker == offer.maker:
+        return []
+    if offer.is_sale:
+        verb = "sell"
+        is_as_good = best.terms.price_usd6 >= offer.price_usd6
+    else:
+        verb = "buy"
+        is_as_good = best.terms.price_usd6 <= offer.price_usd6
+    text = (
+        f"You can {verb} now for {price(best.terms.price_usd6)} per share, up to"
+        f" {share_count(best.covered)}. Offers are not matched: yours would wait until somebody"
+        " takes it."
+    )
+    return [grave_risk(text)] if is_as_good else []
 
 
-def warn_taker(offer: ShareOffer, quotes: Quotes) -> list[Risk]:
-    """Warn if an offer's price is far from the last trade, or from the comparable ask or bid."""
-    return _far_from(offer.price_usd6, _side(quotes, is_sale=offer.is_sale), quotes)
-
-
-def warn_order(order: Order, takes: Sequence[Take], quotes: Quotes) -> list[Risk]:
-    """Warn if an order cannot be filled, or if its worst price is far from the market price.
-
-    A sale is compared with the ask as well as the bid, because one bidder alone can set a low bid.
-    """
-    prices = _side(quotes, is_sale=order.is_purchase) | {"lowest ask": quotes.ask_usd6}
-    warnings = _far_from(takes[-1].offer.terms.price_usd6, prices, quotes)
-    if order.rest(takes):
-        warnings.append(grave_risk(_unfilled(order, takes)))
-    return warnings
+def warn_unfilled(order: Order, takes: Sequence[Take]) -> list[Risk]:
+    return [grave_risk(_unfilled(order, takes))] if order.rest(takes) else []
 
 
 def describe_no_trade(order: Order, taker: str, *, has_no_shares: bool) -> str:
@@ -191,45 +174,6 @@ def describe_quote(order: Order, takes: Sequence[Take]) -> str:
 def _unfilled(order: Order, takes: Sequence[Take]) -> str:
     rest = (price if order.is_in_dollars else share_count)(order.rest(takes))
     return f"This leaves {rest} of your order, for which there is no offer near the market’s price."
-
-
-def _side(quotes: Quotes, *, is_sale: bool) -> dict[str, int | None]:
-    """Return {label: price} for the ask or bid. In a thin market, use the best offer's price."""
-    if is_sale:
-        name = "lowest ask"
-        usd6 = quotes.ask_usd6
-        best = quotes.ask
-    else:
-        name = "best bid"
-        usd6 = quotes.bid_usd6
-        best = quotes.bid
-    if not usd6:
-        usd6 = best.terms.price_usd6 if best else None
-    return {name: usd6}
-
-
-class FarFromMarket(Risk):
-    """A warning that compares a price with the market."""
-
-    comparison: str
-
-    @classmethod
-    def of(cls, comparison: str) -> FarFromMarket:
-        risk = grave_risk(f"{comparison} Check the price.")
-        warning = cls(risk, risk.kind, text=risk.text)
-        warning.comparison = comparison
-        return warning
-
-
-def _far_from(usd6: int, best: Mapping[str, int | None], quotes: Quotes) -> list[Risk]:
-    return [
-        FarFromMarket.of(
-            f"{price(usd6)} is {100 * abs(usd6 - market) // market:,}%"
-            f" {'above' if usd6 > market else 'below'} the {name}, {price(market)}."
-        )
-        for name, market in {**best, "last trade": quotes.last_usd6}.items()
-        if market and 100 * abs(usd6 - market) >= FAR_PERCENT * market
-    ]
 
 
 def _lot(offer: ShareOffer, units: int) -> str:

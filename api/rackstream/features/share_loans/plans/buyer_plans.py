@@ -10,7 +10,6 @@ from rackstream.features.share_loans.contract import ShareLoanId
 from rackstream.features.share_loans.messages import ShareLoanRefused
 from rackstream.features.share_loans.plans.context import ShareLoanContext, unrepeated
 from rackstream.features.share_loans.reader.positions import LoanPosition
-from rackstream.features.trades.book_value import with_book_value
 from rackstream.features.trades.messages import describe_rule, share_count
 from rackstream.features.trades.plans.checks import (
     Shortage,
@@ -19,6 +18,7 @@ from rackstream.features.trades.plans.checks import (
     require_ranges,
 )
 from rackstream.features.trades.plans.other_offers import Deal, with_other_offers
+from rackstream.features.trades.plans.price_guard import with_price_guard
 from rackstream.features.trades.reader import ShareOfferReader
 from rackstream.formatting import UNIT, price, shares, utc
 from rackstream.types import UINT64_MAX, Address
@@ -95,10 +95,10 @@ async def plan_purchase(context: ShareLoanContext, loan: ShareLoanId, units: int
         worst_usd6=position.price_usd6,
         average_usd6=position.price_usd6,
     )
-    plan = await with_other_offers(plan, deal, ShareOfferReader(platform), context.moment.head)
-    notices = NoticeReader(platform)
-    return await with_book_value(
-        plan, platform, notices, units=units, price_usd6=position.price_usd6
+    offers = ShareOfferReader(platform)
+    plan = await with_other_offers(plan, deal, offers, context.moment.head)
+    return await with_price_guard(
+        plan, deal, platform, offers=offers, notices=NoticeReader(platform)
     )
 
 
