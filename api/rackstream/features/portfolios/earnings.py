@@ -11,10 +11,10 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
 from functools import cached_property
-from typing import Final, Self
+from typing import Final, NamedTuple, Self
 
 from rackstream.chain.contracts import ClusterShare, DecodedEvent
 from rackstream.chain.contracts.totals import IN_DOLLARS, MissingEvents
@@ -58,6 +58,26 @@ class HolderWallets:
     @property
     def family(self) -> set[Address]:
         return self.own | self.collateral
+
+
+class StreamPosition(NamedTuple):
+    """A share's stream at one moment. `index` is one share unit's income so far, and `earned` that
+    of all holders, both in 2⁻⁷² × 10⁻⁶ dollars."""
+
+    index: int
+    supply: int
+    earned: int
+    funded_usd6: int
+    unstreamed_usd6: int
+
+
+class HolderPosition(NamedTuple):
+    """The share units that earn for a holder at one moment, and the holder's income so far.
+    `earned` is in 2⁻⁷² × 10⁻⁶ dollars. In `earned_usd6`, each source is rounded down."""
+
+    units: int
+    earned: int
+    earned_usd6: int
 
 
 class ShareLedger(EventReader):
@@ -155,6 +175,16 @@ class ShareLedger(EventReader):
         """Like `earned`, for wallets that it has already checked. This reads no contract state."""
         return (await self._history(wallets, midnights)).totals
 
+    async def holder_positions(
+        self, wallets: HolderWallets, midnights: Sequence[int]
+    ) -> list[HolderPosition]:
+        """Like `earned_again`, but for all sources together, and with the shares that earn."""
+        return (await self._history(wallets, midnights)).positions
+
+    async def stream_position(self, midnight: int) -> StreamPosition:
+        """Replay the stream up to a midnight, or up to the block if that is earlier."""
+        return (await self._stream()).position(midnight, now=self._to.time)
+
     async def _history(self, wallets: HolderWallets, midnights: Sequence[int]) -> _History:
         history = _History(await self._stream(), wallets, midnights)
         own = [event for event in self.events_of(wallets.family) if event.name in _CHANGES_INCOME]
@@ -216,19 +246,42 @@ class _Stream:
 
     def __init__(self, changes: Iterable[tuple[DecodedEvent, int]]) -> None:
         self._states = [IncomeIndex()]
+        self._all_holders = [EarnedIncome()]
+        self._funded_usd6 = [0]
         self._positions: list[tuple[int, int]] = []
         self._times: list[int] = []
         for event, time in changes:
             state = self._states[-1].copy()
+            all_holders = replace(self._all_holders[-1])
+            funded_usd6 = self._funded_usd6[-1]
             fields = event.fields
             if event.name == "StreamFunded":
                 state.fund(time, fields["amountUsd6"])
+                funded_usd6 += fields["amountUsd6"]
             else:
                 is_issue = fields["from"] == NOBODY
-                state.change_supply(time, fields["value"] if is_issue else -fields["value"])
+                units = fields["value"] if is_issue else -fields["value"]
+                all_holders.change(state.at(time), units)
+                state.change_supply(time, units)
             self._states.append(state)
+            self._all_holders.append(all_holders)
+            self._funded_usd6.append(funded_usd6)
             self._positions.append(event.position)
             self._times.append(time)
+
+    def position(self, second: int, *, now: int) -> StreamPosition:
+        """Return the position at the start of a second, or at the end of `now` for a later one."""
+        count = bisect_left(self._times, second)
+        state = self._states[count]
+        time = min(second, now)
+        index = state.at(time)
+        return StreamPosition(
+            index=index,
+            supply=state.supply,
+            earned=self._all_holders[count].until(index),
+            funded_usd6=self._funded_usd6[count],
+            unstreamed_usd6=state.unstreamed_down(time),
+        )
 
     def at_start_of(self, second: int) -> int:
         return self._states[bisect_left(self._times, second)].at(second)
@@ -255,6 +308,7 @@ class _History:
         self._now = 0
         self._incomes = {source: EarnedIncome() for source in Source}
         self.totals: dict[Source, list[int]] = {source: [] for source in Source}
+        self.positions: list[HolderPosition] = []
         # Maps (owner, taker) to (payee, assigned units).
         self._assigned: dict[tuple[Address, Address], tuple[Address, int]] = {}
 
@@ -271,8 +325,15 @@ class _History:
             self._note(self._stream.at_end_of(self._now))
 
     def _note(self, index: int) -> None:
-        for source, income in self._incomes.items():
-            self.totals[source].append(income.until(index) >> INDEX_BITS)
+        earned = {source: income.until(index) for source, income in self._incomes.items()}
+        for source, amount in earned.items():
+            self.totals[source].append(amount >> INDEX_BITS)
+        position = HolderPosition(
+            units=sum(income.units for income in self._incomes.values()),
+            earned=sum(earned.values()),
+            earned_usd6=sum(totals[-1] for totals in self.totals.values()),
+        )
+        self.positions.append(position)
 
     def apply(self, event: DecodedEvent) -> None:
         """Apply a transfer, an assignment or a recovery."""
