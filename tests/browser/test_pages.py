@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Final
 
@@ -31,6 +32,7 @@ PATHS: Final = {
     "portfolio": "/portfolio/{}",
     "address": "/portfolio",
     "statement": "/portfolio/{}/statement",
+    "statement-to-print": "/portfolio/{}/statement.html?year={year}",
     "receipt": "/receipt",
     "connect-for-keys": "/keys",
 }
@@ -67,8 +69,9 @@ async def check_looks(page: Page, name: str) -> None:
 @pytest.mark.parametrize("look", LOOKS)
 async def test_pages__in_each_look__are_accessible_and_fit(open_page, holder, look):
     page = await open_page("/", **LOOKS[look])
+    year = datetime.fromtimestamp(chain.blocks.head.timestamp, UTC).year
     for name, path in PATHS.items():
-        await page.goto(path.format(holder.address))
+        await page.goto(path.format(holder.address, year=year))
         await keep_picture(page, f"{name}-{look}")
 
         assert await faults(page) == []

@@ -2,6 +2,8 @@
 
 import time
 from datetime import UTC, date, datetime, timedelta
+from decimal import Decimal
+from fractions import Fraction
 from itertools import pairwise
 
 import pytest
@@ -113,6 +115,65 @@ def test_statement__with_instalments__agrees_with_the_portfolio(platform, months
     assert platform.statement(owner=trader).earned.usd6 / USD == pytest.approx(
         earned(platform, trader), abs=1e-5
     )
+
+
+def dated_events(platform, event):
+    """List the time and the fields of each event."""
+    return [
+        (platform.web3.eth.get_block(log.blockNumber).timestamp, log.args)
+        for log in event.get_logs(from_block=0)
+    ]
+
+
+def streamed_between(fundings, start, end):
+    """Each funding streams evenly for a day, and on to the next multiple of four hours."""
+    total = Fraction()
+    for funded_at, funding in fundings:
+        ends_at = -(-(funded_at + DAY) // (DAY // 6)) * (DAY // 6)
+        seconds = max(min(end, ends_at) - max(start, funded_at), 0)
+        total += Fraction(funding.amountUsd6 * seconds, ends_at - funded_at)
+    return total / USD
+
+
+def test_statement__invoices_and_mid_month_trades__each_month_equals_an_exact_model(
+    platform, months
+):
+    """The trader holds a tenth of the shares from 15 March to 15 April. Running costs are $4 an
+    hour, and each payday deducts those up to its own second."""
+    year = next(iter(months[0])).year
+    share = platform.contract("ClusterShare", "MINE").events
+    fundings = dated_events(platform, share.StreamFunded)
+    _issue, (bought_at, _), (sold_at, _) = dated_events(platform, share.Transfer)
+    paydays = dated_events(platform, platform.contract("Waterfall").events.IncomeReceived)
+    starts = [int(datetime(year, month, 1, tzinfo=UTC).timestamp()) for month in range(1, 6)]
+
+    statement = platform.statement(
+        platform.accounts[1], first_day=date(year, 1, 1), last_day=date(year, 4, 30)
+    )
+
+    assert [row["month"] for row in statement.clusters] == [f"{year}-0{n}" for n in range(1, 5)]
+    costs_until = platform.cluster("MINE").first_epoch * 3_600
+    to_stream = 0
+    for row, (start, end) in zip(statement.clusters, pairwise(starts), strict=True):
+        paid = [(at, payment.amountUsd6) for at, payment in paydays if start <= at < end]
+        revenue = Fraction(sum(usd6 for _, usd6 in paid), USD)
+        costs_from = costs_until
+        costs_until = max([costs_from, *(at for at, _ in paid)])
+        costs = Fraction(4 * (costs_until - costs_from), 3_600)
+        streamed = streamed_between(fundings, start, end)
+        to_stream += revenue - costs - streamed
+        model = {
+            "revenue_usd": revenue,
+            "costs_usd": costs,
+            "holders_usd": revenue - costs,
+            "streamed_usd": streamed,
+            "closing_to_stream_usd": to_stream,
+            "earned_usd": streamed_between(fundings, max(start, bought_at), min(end, sold_at)) / 10,
+            "own_to_stream_usd": to_stream / 10 * (bought_at < end <= sold_at),
+        }
+        assert {name: Fraction(row[name]) for name in model} == pytest.approx(model, abs=3 / USD)
+        part = (row["average_shares"] or 0) / SHARES
+        assert abs(row["streamed_usd"] * Decimal(part) - row["earned_usd"]) < Decimal("0.0001")
 
 
 def test_advance__three_days__releases_each_days_instalment(platform, months):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import AsyncIterator
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from io import BytesIO
 
 import httpx
@@ -173,6 +173,31 @@ async def test_statement__of_a_holder__is_a_workbook_with_the_contracts_total(
         earned += sum(row[usd6_column] for row in sheet.iter_rows(min_row=2, values_only=True))
     newest = chain.blocks.head.number
     assert earned == market.share.earnedUsd6(holder, block_identifier=newest) > 0
+
+
+async def test_statement__page_to_print__has_each_figure_of_the_workbooks_summary(browser, holder):
+    path = f"/portfolio/{holder.address}/statement"
+    today = datetime.fromtimestamp(chain.blocks.head.timestamp, UTC).date()
+    period = {"from": f"{today - timedelta(days=40)}", "to": f"{today}"}
+
+    page = await browser.get(f"{path}.html", params=period)
+    file = await browser.get(f"{path}.xlsx", params=period)
+
+    cells = [cell for row in load_workbook(BytesIO(file.content))["Summary"] for cell in row]
+    in_workbook = [cell.value for cell in cells if "$" in cell.number_format]
+    on_page = re.findall(r"<td>(−?\$[\d,.]+)</td>", page.text.replace(",", ""))
+    assert [float(text.replace("$", "").replace("−", "-")) for text in on_page] == in_workbook
+    assert any(in_workbook)
+    assert "Revenue paid in" in page.text
+
+
+async def test_statement__error__keeps_the_dates_in_the_form(browser, holder):
+    answers = {"from": "2026-04-06", "to": "2027-04-05", "zone": "Berlin"}
+
+    form = await browser.get(f"/portfolio/{holder.address}/statement.html", params=answers)
+
+    assert 'name="from" type="date" value="2026-04-06"' in form.text
+    assert 'name="to" type="date" value="2027-04-05"' in form.text
 
 
 @pytest.mark.parametrize(

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
 from functools import wraps
@@ -11,14 +11,16 @@ from typing import Any, ParamSpec, TypeVar
 
 from rackstream.chain.platform import Platform
 from rackstream.features.portfolios.rate_file import find_rates
-from rackstream.formatting import cents, shares
+from rackstream.formatting import cents, mid_sentence, shares
 from rackstream.kit.cli.needs import Needs
 from rackstream.kit.cli.nouns import Verb
 from rackstream.kit.cli.run import Run
 from rackstream.kit.cli.tables import Table, numbers, table_of
 from rackstream.statement.files import kind_of, to_json, write
-from rackstream.statement.income_statement import IncomeStatement, parse_period, parse_zone
+from rackstream.statement.income_statement import Amounts, IncomeStatement, parse_period, parse_zone
+from rackstream.statement.names import read_names
 from rackstream.statement.reader import StatementReader
+from rackstream.tables.layout import Layout
 from rackstream.types import Address
 
 _Parameters = ParamSpec("_Parameters")
@@ -64,14 +66,20 @@ async def _show(
     rates: Sequence[Path],
     first_day: str | None = None,
     last_day: str | None = None,
+    names_path: Path | None = None,
+    names_layout: str = "",
 ) -> None:
     kind = None if path is None else kind_of(path)
     daily_rates = find_rates(currency, rates)
+    names = {}
+    if names_path is not None:
+        layout = Layout.parse(names_layout, "names_layout")
+        names = read_names(names_path, layout, find=run.connection.find_signer, say=run.say)
     holder = owner or run.address
     found = await read(run.platform, holder, year=year, zone=zone, days=(first_day, last_day))
-    statement = replace(found, rates=daily_rates)
+    statement = replace(found, rates=daily_rates).named(names)
     notes = [statement.rate_note] if statement.rate_note else []
-    run.show(to_json(statement), table(statement), *_balances(statement), *notes)
+    run.show(to_json(statement), *_by_month(statement), *_balances(statement), *notes)
     if path is not None and kind is not None:
         files = write(statement, kind, path)
         run.say(f"Written to {' and '.join(map(str, files))}")
@@ -80,13 +88,19 @@ async def _show(
 show = Verb("statement", _show, Needs())
 
 
-def table(statement: IncomeStatement) -> Table:
-    """Tabulate a statement by month, omitting months without income or payments."""
-    columns = statement.amounts
+def _by_month(statement: IncomeStatement) -> Iterator[Table]:
+    held = {month for cluster in statement.clusters for month in cluster.months}
+    whose = statement.name or statement.holder
+    yield _table(statement, f"Income of {whose}", statement.income, held)
+    if capital := statement.capital:
+        yield _table(statement, "Purchases, sales and capital", capital)
+
+
+def _table(
+    statement: IncomeStatement, title: str, columns: Mapping[str, Amounts], held: Iterable[str] = ()
+) -> Table:
+    """Tabulate totals by month. The months in `held` get a row even without any amount."""
     rates = statement.rates
-    for title in ("interest paid", "trades", "losses"):
-        if not columns[title]:
-            del columns[title]
 
     def cells(month: str) -> Iterator[str]:
         """Yield each column's total for a month, or for the period if `month` is empty."""
@@ -97,17 +111,17 @@ def table(statement: IncomeStatement) -> Table:
                 cell += f"\n{rates.format(rates.total_down(amounts))}"
             yield cell
 
-    shown = table_of(f"Income of {statement.holder}", f"month ({statement.zone})")
-    numbers(shown, *columns)
+    shown = table_of(title, f"month ({statement.zone})")
+    numbers(shown, *map(mid_sentence, columns))
     months = {f"{day:%Y-%m}" for rows in columns.values() for day, _ in rows}
-    for month in sorted(months):
+    for month in sorted(months.union(held)):
         shown.add_row(month, *cells(month))
     shown.add_section()
     shown.add_row(statement.period.name, *cells(""))
     return shown
 
 
-def _balances(statement: IncomeStatement) -> Iterator[Table]:
+def _balances(statement: IncomeStatement) -> Iterator[Table | str]:
     if not statement.balances:
         return
     shown = table_of("Shares and unclaimed income", "cluster")
@@ -120,3 +134,4 @@ def _balances(statement: IncomeStatement) -> Iterator[Table]:
             *map(cents, (row.opening_usd6, row.earned_usd6, row.claimed_usd6, row.closing_usd6)),
         )
     yield shown
+    yield f"Still to stream on these shares at the end: {cents(statement.to_stream_usd6)}."

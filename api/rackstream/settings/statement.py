@@ -6,7 +6,7 @@ from rackstream.settings.common import ChainSettings, variables
 
 
 class StatementSettings(ChainSettings):
-    """Writes a holder's income statement for a period: what was earned, paid out and traded.
+    """Writes a holder's income statement for a period: what was earned, claimed and traded.
 
     The chain and the holder come from the current profile, unless environment variables name a
     chain. Use --profile NAME for another profile, and --account ALIAS for another holder. Without a

@@ -1,4 +1,4 @@
-"""`rackstream statement`: writes what a holder earned in a period, and what was paid out.
+"""`rackstream statement`: writes what a holder earned in a period, and where it came from.
 
 The exit status is 0 on success, and 2 for invalid settings or arguments. It is 1 if the chain
 cannot be read or the holder is unknown.
@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import sys
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -23,15 +23,17 @@ from rackstream.chain.scanning.restart import with_restart
 from rackstream.domain.signing.codec import parse_address
 from rackstream.errors import ConfigurationError, InvalidInput, RackstreamError
 from rackstream.features.portfolios.rate_file import find_rates
-from rackstream.formatting import counted, exact_dollars
+from rackstream.formatting import cents, counted, mid_sentence
 from rackstream.kit.cli.accounts import UnknownAccount, find_signer
 from rackstream.logs import redact_libraries
 from rackstream.service_command import load_settings, service_parser
 from rackstream.settings import StatementSettings
 from rackstream.statement.all_holders import SUMMARY, Export
 from rackstream.statement.files import KINDS, kind_of, write, write_json
-from rackstream.statement.income_statement import IncomeStatement, parse_period
+from rackstream.statement.income_statement import Amounts, IncomeStatement, parse_period
+from rackstream.statement.names import read_names
 from rackstream.statement.reader import StatementReader
+from rackstream.tables.layout import Layout
 from rackstream.types import Address
 
 _Result = TypeVar("_Result")
@@ -47,6 +49,15 @@ def main() -> int:
     )
     parser.add_argument(
         "--in-cluster", type=int, metavar="CLUSTER", help="limit --all-holders to this cluster id"
+    )
+    parser.add_argument(
+        "--names", type=Path, metavar="FILE", help="a list with the columns wallet and name"
+    )
+    parser.add_argument(
+        "--names-layout",
+        default="",
+        metavar="LAYOUT",
+        help="how to read --names; see docs/files.md",
     )
     parser.add_argument("--year", type=int, help="calendar year")
     parser.add_argument("--from", dest="first", metavar="DATE", help="first day, instead of --year")
@@ -69,6 +80,11 @@ def main() -> int:
         period = parse_period(arguments.year, arguments.first, arguments.last, arguments.zone)
         out: Path | None = arguments.out
         rates = find_rates(arguments.currency, arguments.rates or (), arguments.layout)
+        say = partial(print, file=sys.stderr)
+        names = None
+        if arguments.names:
+            layout = Layout.parse(arguments.names_layout, "--names-layout")
+            names = read_names(arguments.names, layout, find=find_signer, say=say)
         if arguments.all_holders:
             export = Export(
                 period=period,
@@ -76,7 +92,8 @@ def main() -> int:
                 folder=out or Path(f"statements-{period.name.replace(' ', '-')}"),
                 kind=arguments.format or "xlsx",
                 rates=rates,
-                say=partial(print, file=sys.stderr),
+                names=names,
+                say=say,
             )
             count = asyncio.run(_connected(settings, BatchingClient, export.write))
             print(f"{counted(count, 'statement')} and {SUMMARY} written to {export.folder}")
@@ -88,7 +105,7 @@ def main() -> int:
                 ChainClient,
                 lambda platform: StatementReader(platform).read(holder, period),
             )
-            _write(replace(asyncio.run(reading), rates=rates), kind, out)
+            _write(replace(asyncio.run(reading), rates=rates).named(names or {}), kind, out)
     except (RackstreamError, OSError) as error:
         is_usage = isinstance(error, ConfigurationError | InvalidInput)
         print(f"{parser.prog}: {error}", file=sys.stderr)
@@ -124,23 +141,26 @@ def _write(statement: IncomeStatement, kind: str, path: Path | None) -> None:
         return
     name = statement.period.file_name(statement.holder, kind)
     files = write(statement, kind, path or Path(name))
-    interest = statement.interest_paid_usd6
-    charged = f", {exact_dollars(interest)} of interest paid" if interest else ""
-    if statement.losses:
-        charged += f", {exact_dollars(statement.lost_usd6)} of capital lost"
     period = statement.period
     days = f"{period.first} to {period.last}"
     if statement.until == statement.block_at:
         days = f"{period.name} until {statement.until:%Y-%m-%d %H:%M %Z}"
-    print(
-        f"{days}:"
-        f" {exact_dollars(statement.earned_usd6)} earned,"
-        f" {exact_dollars(statement.paid_usd6)} paid out{charged}\n"
-        f"written to {' and '.join(map(str, files))}"
-    )
+    to_stream = f"{cents(statement.to_stream_usd6)} still to stream"
+    print(f"{days}: {_totals(statement.income, _in_dollars)}, {to_stream}")
+    if capital := statement.capital:
+        print(f"Not income: {_totals(capital, _in_dollars)}")
+    print(f"written to {' and '.join(map(str, files))}")
     if rates := statement.rates:
-        earned, paid, *_ = map(rates.format, map(rates.total_down, statement.amounts.values()))
-        print(f"In {rates.currency}: {earned} earned, {paid} paid out. {statement.rate_note}")
+        converted = _totals(statement.income, lambda rows: rates.format(rates.total_down(rows)))
+        print(f"In {rates.currency}: {converted}. {statement.rate_note}")
+
+
+def _totals(totals: Mapping[str, Amounts], show: Callable[[Amounts], str]) -> str:
+    return ", ".join(f"{show(rows)} {mid_sentence(label)}" for label, rows in totals.items())
+
+
+def _in_dollars(amounts: Amounts) -> str:
+    return cents(sum(usd6 for _, usd6 in amounts))
 
 
 if __name__ == "__main__":

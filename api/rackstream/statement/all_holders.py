@@ -11,7 +11,7 @@ from __future__ import annotations
 import csv
 import io
 from collections import defaultdict
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
@@ -23,7 +23,9 @@ from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
 from rackstream.concurrency import map_concurrently
 from rackstream.errors import NotFound
+from rackstream.features.portfolios.ledger import EntryKind
 from rackstream.features.portfolios.rates import DailyRates
+from rackstream.formatting import abridged, counted, csv_text
 from rackstream.kit.progress import Progress
 from rackstream.statement.files import write
 from rackstream.statement.income_statement import IncomeStatement, Period, Share
@@ -42,19 +44,25 @@ _COLUMNS: Final = (
     "opening_unclaimed_usd",
     "closing_unclaimed_usd",
     "file",
+    "name",
+    "claimed_usd",
+    "to_stream_usd",
+    "purchases_usd",
+    "sales_usd",
 )
 
 
 @dataclass(frozen=True, kw_only=True)
 class Export:
     """The statements of one period, of the holders of `cluster_id` or of all clusters. `kind` is
-    the files' format. `say` gets progress and skipped wallets."""
+    the files' format. `names` is None without a list. `say` gets progress and skipped wallets."""
 
     period: Period
     cluster_id: int | None
     folder: Path
     kind: str
     rates: DailyRates | None
+    names: Mapping[Address, str] | None
     say: Callable[[str], None]
 
     async def write(self, platform: Platform) -> int:
@@ -71,14 +79,20 @@ class Export:
         writer = csv.writer(summary, lineterminator="\n")
         writer.writerow(_COLUMNS)
         progress = Progress("Statements written", len(drafts), self.say)
+        unnamed = []
         for draft in drafts:
-            statement = replace(await books.finish(draft), rates=self.rates)
+            statement = replace(await books.finish(draft), rates=self.rates).named(self.names or {})
+            if self.names is not None and not statement.name:
+                unnamed.append(statement.holder)
             # Among thousands, the short addresses of single statements could collide.
             name = f"statement-{self.period.name.replace(' ', '-')}-{statement.holder}.{self.kind}"
             first_file, *_ = write(statement, self.kind, self.folder / name)
             writer.writerow(_summary_row(statement, first_file))
             progress.advance()
         write_atomically(self.folder / SUMMARY, summary.getvalue().encode())
+        if unnamed:
+            count = counted(len(unnamed), "holder")
+            self.say(f"The list has no name for {count}: {', '.join(abridged(unnamed))}.")
         return len(drafts)
 
     async def _drafts(self, books: PeriodBooks, shares: dict[Address, list[Share]]) -> list[Draft]:
@@ -153,4 +167,16 @@ def _summary_row(statement: IncomeStatement, file: Path) -> Row:
         sum(balance.opening_usd6 for balance in statement.balances),
         sum(balance.closing_usd6 for balance in statement.balances),
     )
-    return statement.holder, *(f"{decimal(usd6):f}" for usd6 in amounts), file.name
+    # These come last, for programs that read the other columns by position.
+    later = (
+        statement.claimed_usd6,
+        statement.to_stream_usd6,
+        statement.traded_usd6(EntryKind.PURCHASE),
+        statement.traded_usd6(EntryKind.SALE),
+    )
+    name = csv_text(statement.name)
+    return statement.holder, *map(_usd, amounts), file.name, name, *map(_usd, later)
+
+
+def _usd(usd6: int) -> str:
+    return f"{decimal(usd6):f}"

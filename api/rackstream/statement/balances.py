@@ -9,16 +9,15 @@ from typing import Final
 from rackstream.features.portfolios.holdings.movements import Movement, MovementKind
 from rackstream.statement.income_statement import (
     Balance,
+    ClusterMonths,
     EarnedDay,
     MonthTotal,
-    PaymentKind,
     Payout,
     Period,
     Share,
     Transfer,
 )
 
-_INCOME: Final = (PaymentKind.INCOME, PaymentKind.ASSIGNED)
 _PRICED: Final = (MovementKind.TRADE, MovementKind.ALLOTMENT)
 
 
@@ -42,9 +41,7 @@ def balance_of(
     the period's midnights."""
     seconds = period.seconds
     during = [movement for movement in movements if movement.time in seconds]
-    claims = [
-        (int(paid.at.timestamp()), paid.amount_usd6) for paid in payouts if paid.kind in _INCOME
-    ]
+    claims = [(int(paid.at.timestamp()), paid.amount_usd6) for paid in payouts if paid.is_claim]
     ends = [(totals[0], totals[-1]) for totals in earned]
     claimed_before = sum(usd6 for time, usd6 in claims if time < seconds.start)
     return Balance(
@@ -58,17 +55,21 @@ def balance_of(
     )
 
 
-def month_totals(earned: Iterable[EarnedDay], paid: Iterable[Payout]) -> list[MonthTotal]:
+def month_totals(
+    earned: Iterable[EarnedDay], paid: Iterable[Payout], clusters: Iterable[ClusterMonths]
+) -> list[MonthTotal]:
+    """Each month of `clusters` gets a row, even without any amount."""
     earnings = Counter[tuple[str, Share]]()
     income = Counter[tuple[str, Share]]()
     other = Counter[tuple[str, Share]]()
     for day in earned:
         earnings[f"{day.day:%Y-%m}", day.share] += day.amount_usd6
     for payout in paid:
-        sums = income if payout.kind in _INCOME else other
+        sums = income if payout.is_claim else other
         sums[f"{payout.at:%Y-%m}", payout.share] += payout.amount_usd6
+    held = [(month, cluster.share) for cluster in clusters for month in cluster.months]
     totals = (
         MonthTotal(*key, earnings[key], income[key], other[key])
-        for key in earnings + income + other
+        for key in dict.fromkeys([*held, *(earnings + income + other)])
     )
     return sorted(totals, key=lambda total: (total.month, total.share.cluster_id))

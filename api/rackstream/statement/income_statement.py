@@ -10,23 +10,38 @@ the contract's total exactly.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
 from datetime import date, datetime, timedelta
 from enum import StrEnum
+from typing import Final, Self
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
 from rackstream.errors import InvalidInput, Malformed, OutOfRange
 from rackstream.features.portfolios.earnings import Source
 from rackstream.features.portfolios.holdings.movements import Movement
-from rackstream.features.portfolios.ledger import LedgerEntry
+from rackstream.features.portfolios.ledger import EntryKind, LedgerEntry
 from rackstream.features.portfolios.rates import DailyRates
 from rackstream.formatting import counted
+from rackstream.statement.cluster_months import Figures
 from rackstream.types import Address, ClusterId, Digest
 
 FIRST_YEAR = 2020
 LAST_YEAR = 9_998
 MAX_DAYS = 20 * 366
+
+Amounts = list[tuple[date, int]]
+"""Amounts in 10⁻⁶ dollars, each with its day."""
+
+_TRADE_TOTALS: Final = {
+    EntryKind.PURCHASE: "Purchases",
+    EntryKind.SALE: "Sales",
+    EntryKind.SUBSCRIPTION: "Subscriptions",
+    EntryKind.WITHDRAWAL: "Withdrawals",
+    EntryKind.REFUND: "Refunds",
+    EntryKind.LOAN: "Loans to clusters",
+    EntryKind.SUPPORT: "Debt payments",
+}
 
 
 class PaymentKind(StrEnum):
@@ -72,6 +87,11 @@ class Payout:
     paid_to: Address
     tx_hash: Digest
 
+    @property
+    def is_claim(self) -> bool:
+        """Whether it pays out income that shares have earned."""
+        return self.kind in (PaymentKind.INCOME, PaymentKind.ASSIGNED)
+
 
 @dataclass(frozen=True, slots=True)
 class Trade:
@@ -111,6 +131,12 @@ class Balance:
     def closing_usd6(self) -> int:
         return self.opening_usd6 + self.earned_usd6 - self.claimed_usd6
 
+    @property
+    def is_empty(self) -> bool:
+        """Whether it had no shares at either end of the period, and no income in it."""
+        shares = self.opening_units, self.closing_units
+        return not any((*shares, self.opening_usd6, self.earned_usd6))
+
 
 @dataclass(frozen=True, slots=True)
 class Loss:
@@ -133,6 +159,15 @@ class MonthTotal:
     other_paid_usd6: int
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ClusterMonths:
+    """A cluster's figures for one holder: by month, such as "2027-03", and for the whole period."""
+
+    share: Share
+    months: Mapping[str, Figures]
+    total: Figures
+
+
 @dataclass(frozen=True, slots=True)
 class IncomeStatement:
     """A holder's income, payouts and trades in one period, as of block `block`.
@@ -148,6 +183,8 @@ class IncomeStatement:
         interest_paid: The interest on the holder's loans against shares, oldest first.
         rates: The exchange rates of a second currency, in which each amount is also shown.
         trades: The trades, oldest first, for computing a gain. Sales are also in `paid`.
+        clusters: The clusters in which the holder had shares or income in the period.
+        name: The holder's name, if the issuer's list has it.
     """
 
     holder: Address
@@ -168,6 +205,13 @@ class IncomeStatement:
     balances: Sequence[Balance] = ()
     months: Sequence[MonthTotal] = ()
     losses: Sequence[Loss] = ()
+    clusters: Sequence[ClusterMonths] = ()
+    name: str = ""
+
+    def named(self, names: Mapping[Address, str]) -> Self:
+        """Add the holder's name. A list may still have it under a lost wallet."""
+        known = (names[wallet] for wallet in self.wallets if wallet in names)
+        return replace(self, name=next(known, ""))
 
     @property
     def period(self) -> Period:
@@ -180,7 +224,7 @@ class IncomeStatement:
         return min(self.period.time(self.period.seconds[-1]), self.block_at)
 
     @property
-    def amounts(self) -> dict[str, list[tuple[date, int]]]:
+    def amounts(self) -> dict[str, Amounts]:
         """Map each table's title to the (day, amount) pairs of its rows."""
         return {
             "earned": [(row.day, row.amount_usd6) for row in self.earned],
@@ -189,6 +233,37 @@ class IncomeStatement:
             "trades": [(row.at.date(), row.entry.usd6) for row in self.trades],
             "losses": [(row.day, row.amount_usd6) for row in self.losses],
         }
+
+    @property
+    def income(self) -> dict[str, Amounts]:
+        """The amounts behind each total of income, by label: earned, claimed, and any interest."""
+        tables = self.amounts
+        interest = {
+            "Interest received": self._paid_as(PaymentKind.LOAN_INTEREST),
+            "Interest paid": tables["interest paid"],
+        }
+        return {
+            "Earned": tables["earned"],
+            "Claimed": [(row.at.date(), row.amount_usd6) for row in self.paid if row.is_claim],
+            **{label: amounts for label, amounts in interest.items() if amounts},
+        }
+
+    @property
+    def capital(self) -> dict[str, Amounts]:
+        """The amounts that are not income, by label. What the holder paid is negative."""
+        found = {
+            label: [
+                (row.at.date(), row.entry.usd6) for row in self.trades if row.entry.kind is kind
+            ]
+            for kind, label in _TRADE_TOTALS.items()
+        }
+        found["Principal repaid"] = self._paid_as(PaymentKind.LOAN_PRINCIPAL)
+        found["Proceeds of GPUs"] = self._paid_as(PaymentKind.CAPITAL)
+        found["Capital lost"] = self.amounts["losses"]
+        return {label: amounts for label, amounts in found.items() if amounts}
+
+    def _paid_as(self, kind: PaymentKind) -> Amounts:
+        return [(row.at.date(), row.amount_usd6) for row in self.paid if row.kind is kind]
 
     @property
     def days_without_rate(self) -> list[date]:
@@ -212,6 +287,18 @@ class IncomeStatement:
     @property
     def paid_usd6(self) -> int:
         return sum(payout.amount_usd6 for payout in self.paid)
+
+    @property
+    def claimed_usd6(self) -> int:
+        return sum(payout.amount_usd6 for payout in self.paid if payout.is_claim)
+
+    @property
+    def to_stream_usd6(self) -> int:
+        """The income that was paid in by the period's end, and is still to stream on the shares."""
+        return sum(cluster.total.own_to_stream_usd6 for cluster in self.clusters)
+
+    def traded_usd6(self, kind: EntryKind) -> int:
+        return sum(trade.entry.usd6 for trade in self.trades if trade.entry.kind is kind)
 
     @property
     def lost_usd6(self) -> int:
@@ -262,6 +349,11 @@ class Period:
     def days(self) -> list[date]:
         """Return every day of the period, followed by the next day."""
         return [self.first + timedelta(days=number) for number in range(self._length + 1)]
+
+    def month_starts(self) -> list[date]:
+        """Return the period's first day in each month, followed by the day after the period."""
+        first, *others, after = self.days()
+        return [first, *(day for day in others if day.day == 1), after]
 
     def begin_of(self, day: date) -> int:
         return int(datetime(day.year, day.month, day.day, tzinfo=self.zone).timestamp())

@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from dataclasses import fields
 from decimal import Decimal
 from typing import Final
 
 from rackstream.domain.signing.codec import to_hex
 from rackstream.features.portfolios.ledger import EntryKind
 from rackstream.features.portfolios.rates import MISSING
+from rackstream.statement.cluster_months import Figures
 from rackstream.statement.income_statement import (
     Balance,
+    ClusterMonths,
     IncomeStatement,
     Loss,
     MonthTotal,
@@ -40,8 +43,22 @@ BALANCES: Final = (
 )
 MONTHS: Final = ("month", "cluster", "share", "earned_usd", "income_paid_usd", "other_paid_usd")
 
+_FIGURES: Final = {
+    field.name: field.name.replace("_usd6", "_usd").replace("_units", "_shares")
+    for field in fields(Figures)
+}
+"""Maps each field of a cluster's month to its column. Renamed ones are decimals there."""
+
+CLUSTERS: Final = ("month", "cluster", "share", *_FIGURES.values())
+
 CONVERTED: Final = ("currency", "amount", "rate_day")
 """The columns that are added to each table if the statement has a second currency."""
+
+RECONCILING: Final = ("transfers", "balances", "months", "clusters")
+"""The tables that have no total, and are never converted."""
+
+OPTIONAL: Final = ("interest paid", "trades", "losses", *RECONCILING)
+"""The tables that get a file or a sheet only if they have rows."""
 
 Row = Sequence[object]
 
@@ -124,6 +141,20 @@ def _month_row(total: MonthTotal) -> Row:
     return total.month, total.share.cluster_id, total.share.symbol, *map(decimal, amounts)
 
 
+def _cluster_rows(clusters: Iterable[ClusterMonths]) -> list[Row]:
+    return [
+        (month, cluster.share.cluster_id, cluster.share.symbol, *_figure_cells(figures))
+        for cluster in clusters
+        for month, figures in cluster.months.items()
+    ]
+
+
+def _figure_cells(figures: Figures) -> Iterable[object]:
+    for field, column in _FIGURES.items():
+        value = getattr(figures, field)
+        yield value if value is None or column == field else decimal(value)
+
+
 def tables_of(
     statement: IncomeStatement, *, names_rate_source: bool = False
 ) -> dict[str, tuple[Sequence[str], list[Row]]]:
@@ -151,6 +182,7 @@ def tables_of(
     tables["transfers"] = TRANSFERS, list(map(_transfer_row, statement.transfers))
     tables["balances"] = BALANCES, list(map(_balance_row, statement.balances))
     tables["months"] = MONTHS, list(map(_month_row, statement.months))
+    tables["clusters"] = CLUSTERS, _cluster_rows(statement.clusters)
     return tables
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from datetime import UTC, datetime
 from http import HTTPStatus
 from pathlib import Path
@@ -94,7 +95,7 @@ async def get_glossary(request: Request) -> Response:
 @routes.page("/portfolio/{address}/statement")
 async def get_statement_form(request: Request, address: str) -> Response:
     site = site_of(request)
-    return _statement_form(site, parse_address(address, "address"))
+    return _statement_form(site, parse_address(address, "address"), request.query_params)
 
 
 @routes.pages.get("/portfolio/{address}/statement.{kind}")
@@ -108,20 +109,25 @@ async def get_statement(
     first: Annotated[str, Query(alias="from")] = "",
     last: Annotated[str, Query(alias="to")] = "",
 ) -> Response:
-    """Download an account's income statement. Dates replace the year, which the form fills in."""
+    """Download an account's income statement, or show it as a page to print. Dates replace the
+    year, which the form fills in."""
     site = site_of(request)
-    if kind not in MEDIA_TYPES:
+    if kind not in (*MEDIA_TYPES, "html"):
         raise HTTPException(HTTPStatus.NOT_FOUND)
     owner = parse_address(address, "address")
     try:
         period = parse_period(
             None if first or last else _parse_year(year), first, last, zone.strip()
         )
-        content = await site.get(StatementService).file(
-            owner, period, kind, await rates_of(site, currency)
-        )
+        rates = await rates_of(site, currency)
+        statements = site.get(StatementService)
+        if kind == "html":
+            summary = await statements.summary(owner, period, rates)
+            query = request.url.query
+            return site.page("statement_summary.html", owner=owner, summary=summary, query=query)
+        content = await statements.file(owner, period, kind, rates)
     except (InvalidInput, NotFound, Busy) as error:
-        return _statement_form(site, owner, year, zone, error)
+        return _statement_form(site, owner, request.query_params, error)
     name = period.file_name(owner, kind)
     headers = {"Content-Disposition": f'attachment; filename="{name}"', "Cache-Control": "no-store"}
     return Response(content, headers=headers, media_type=MEDIA_TYPES[kind])
@@ -180,18 +186,17 @@ async def index_status(request: Request) -> dict[str, object]:
 def _statement_form(
     site: Site,
     owner: Address,
-    year: str = "",
-    zone: str = "UTC",
+    answers: Mapping[str, str],
     error: RackstreamError | None = None,
 ) -> Response:
-    """Render the form for an income statement. `error` says why the last submission failed."""
+    """Render the form for an income statement, with the visitor's `answers`. `error` says why
+    the last submission failed."""
     present = datetime.fromtimestamp(site.clock.now_ms() / 1_000, UTC).year
     return site.page(
         "statement.html",
         status=200 if error is None else status_of(error),
         owner=owner,
-        year=year or present,
-        zone=zone,
+        answers=answers,
         first_year=FIRST_YEAR,
         last_year=present,
         problem=None if error is None else error.message,

@@ -1,4 +1,4 @@
-"""Income statements as files to download.
+"""Income statements, as files to download and as a page to print.
 
 A statement reads all events of an account's shares, which can take many requests to the node. So
 only a few statements are read at a time, and the queue of waiting ones is limited.
@@ -14,9 +14,11 @@ from typing import Final
 from rackstream.chain.platform import Platform
 from rackstream.features.portfolios.rates import DailyRates
 from rackstream.kit.caches import Turns
-from rackstream.statement.files import write_json, write_workbook
-from rackstream.statement.income_statement import Period
+from rackstream.statement.files import write_json
+from rackstream.statement.income_statement import IncomeStatement, Period
 from rackstream.statement.reader import StatementReader
+from rackstream.statement.summary import Summary, summary_of
+from rackstream.statement.workbook import write_workbook
 from rackstream.types import Address
 
 MEDIA_TYPES: Final = {
@@ -40,8 +42,7 @@ class StatementService:
         """Read a statement and return the bytes of its file. `kind` is a key of MEDIA_TYPES. Raises
         Busy if the queue is full, and the errors of `StatementReader.read`."""
         async with self._turns.take():
-            reader = StatementReader(self._platform)
-            statement = replace(await reader.read(owner, period), rates=rates)
+            statement = await self._read(owner, period, rates)
             if kind == "json":
                 text = StringIO()
                 write_json(statement, text)
@@ -49,3 +50,13 @@ class StatementService:
             file = BytesIO()
             await asyncio.to_thread(write_workbook, statement, file)
             return file.getvalue()
+
+    async def summary(self, owner: Address, period: Period, rates: DailyRates | None) -> Summary:
+        """Read what the workbook's first sheet shows. Raises the errors of `file`."""
+        async with self._turns.take():
+            return summary_of(await self._read(owner, period, rates))
+
+    async def _read(
+        self, owner: Address, period: Period, rates: DailyRates | None
+    ) -> IncomeStatement:
+        return replace(await StatementReader(self._platform).read(owner, period), rates=rates)

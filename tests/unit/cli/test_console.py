@@ -296,7 +296,7 @@ def test_statement__income_and_capital__are_those_that_were_claimed(
         ("capital", 60 * USD - 1),
     ]
     assert sum(int(statement["earned"]["usd6"]) for statement in statements) == 675 * USD - 1
-    assert cents(int(statements[1]["paid"]["usd6"])) in texts[1]
+    assert cents(int(statements[1]["claimedUsd6"])) in texts[1]
     assert f"{this_year}.json" in texts[1].replace("\n", "")
 
 

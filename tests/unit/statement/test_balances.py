@@ -1,15 +1,14 @@
 """A statement's opening and closing balances, against sums done by hand."""
 
 from datetime import UTC, datetime
-from types import SimpleNamespace
 
 from rackstream.statement.balances import balance_of
-from rackstream.statement.income_statement import PaymentKind, parse_period
+from rackstream.statement.income_statement import PaymentKind, Payout, parse_period
 
 
 def claim(year, usd6):
     at = datetime(year, 6, 1, tzinfo=UTC)
-    return SimpleNamespace(at=at, amount_usd6=usd6, kind=PaymentKind.INCOME)
+    return Payout(at, None, PaymentKind.INCOME, usd6, paid_to=None, tx_hash=None)
 
 
 def test_balance_of__claims_before_during_and_after_the_year__each_count_once():

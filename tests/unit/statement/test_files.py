@@ -16,7 +16,7 @@ from openpyxl import load_workbook
 
 from rackstream.errors import InvalidInput, Malformed, OutOfRange
 from rackstream.features.portfolios.rates import DailyRates
-from rackstream.statement.files import to_json, write_csv, write_json, write_workbook
+from rackstream.statement.files import to_json, write_csv, write_json
 from rackstream.statement.income_statement import (
     EarnedDay,
     IncomeStatement,
@@ -29,6 +29,7 @@ from rackstream.statement.income_statement import (
     parse_period,
     parse_zone,
 )
+from rackstream.statement.workbook import write_workbook
 from rackstream.types import Address, ClusterId, Digest
 
 BERLIN = ZoneInfo("Europe/Berlin")
@@ -62,9 +63,9 @@ STATEMENT = IncomeStatement(
 
 def test_write_workbook__any_text__has_dates_numbers_and_no_formulas(tmp_path):
     """STATEMENT earns $1.500001 and $1 billion on two days, and pays out $1.50. Its share's symbol
-    is FORMULA."""
+    is FORMULA. The list of names has only the lost wallet."""
     path = tmp_path / "statement.xlsx"
-    write_workbook(STATEMENT, path)
+    write_workbook(STATEMENT.named({LOST: "=1+1"}), path)
     workbook = load_workbook(path)
 
     assert workbook.sheetnames == ["Summary", "Earned", "Paid out"]
@@ -82,8 +83,9 @@ def test_write_workbook__any_text__has_dates_numbers_and_no_formulas(tmp_path):
     assert all(cell.data_type != "f" for sheet in workbook for row in sheet for cell in row)
     summary = {row[0].value: row[1].value for row in workbook["Summary"].iter_rows()}
     assert summary["With the lost wallet"] == LOST
-    assert summary["Earned in the year (US dollars)"] == 1_000_000_001.500001
-    assert summary["Paid out as income"] == 1.5
+    assert summary["Earned"] == 1_000_000_001.50
+    assert summary["less claimed"] == 1.50
+    assert summary["Name"] == "=1+1"
     assert all(sheet.sheet_properties.pageSetUpPr.fitToPage for sheet in workbook)
 
 
@@ -191,9 +193,10 @@ def test_write__a_day_without_a_rate__shows_it_and_its_total_as_missing(tmp_path
 
     write_workbook(statement, tmp_path / "s.xlsx")
     workbook = load_workbook(tmp_path / "s.xlsx")
-    summary = dict(workbook["Summary"].values)
-    assert summary["Earned in the year (BTC)"] == "missing"
-    assert statement.rate_note in summary
+    in_btc = {label: cell for label, _, cell, _ in workbook["Summary"].values if label}
+    assert in_btc["Your income"] == "BTC"
+    assert in_btc["Earned"] == "missing"
+    assert any(label.endswith(statement.rate_note) for label in in_btc)
     assert workbook["Earned"]["H2"].number_format == "#,##0.00000000"
 
 

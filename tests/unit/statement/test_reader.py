@@ -39,6 +39,7 @@ async def statements_of(held_share: OpenShare, holder: AccountAPI) -> list[Incom
         "ClusterRegistry": system.registry,
         "CapitalProceeds": system.capital,
         "Waterfall": system.waterfall,
+        "MetricsOracle": system.oracle,
     }
     records = {
         name: ContractRecord(Address(str(one.address)), 0, "", {}, "", "")
@@ -77,6 +78,28 @@ async def test_read__shares_burnt_while_income_streams__is_the_contracts_figure(
         assert earned(await statements_of(held_share, account)) == held_share.share.earnedUsd6(
             account
         )
+
+
+async def test_read__funded_past_the_waterfall_while_the_supply_changes__months_add_up(
+    held_share, holder, other_holder, deployer
+):
+    share = held_share.share
+    held_share.scenario.issue(share, [holder, other_holder], [900 * SHARE, 600 * SHARE])
+    share.fund(100 * USD, sender=deployer)
+    chain.mine(timestamp=int(chain.pending_timestamp) + 20_000)
+    share.burn(500 * SHARE, sender=holder)
+    chain.mine(timestamp=int(chain.pending_timestamp) + 20_000)
+
+    statements = await statements_of(held_share, holder)
+
+    periods = [cluster.total for statement in statements for cluster in statement.clusters]
+    to_stream_usd6 = share.streamState(block_identifier=statements[-1].block).unstreamed >> 72
+    assert sum(period.direct_usd6 for period in periods) == 100 * USD
+    assert periods[-1].closing_to_stream_usd6 == to_stream_usd6 > 0
+    assert statements[-1].to_stream_usd6 == to_stream_usd6 * 400 // 1_000
+    for period in periods:
+        part = (period.average_units or 0) / (period.average_total_units or 1)
+        assert period.earned_usd6 == pytest.approx(period.streamed_usd6 * part, abs=3)
 
 
 async def test_read__recovered_wallet_had_assigned_income__new_wallet_and_payee_split_it(

@@ -1,0 +1,61 @@
+"""Reads holders' names from the issuer's list. They go only into the files that the issuer gets."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+from pathlib import Path
+from typing import Final
+
+from rackstream.config_files import UNDECODED
+from rackstream.errors import TableRefused
+from rackstream.features.shares.wallet_lists import WALLET, BadRows, FindSigner, wallet_rows
+from rackstream.formatting import one_line
+from rackstream.tables.columns import Column
+from rackstream.tables.files import table_lines
+from rackstream.tables.header import SAVE_AS_UTF8
+from rackstream.tables.layout import Layout
+from rackstream.tables.rows import Rows
+from rackstream.tables.unread import listed_rows
+from rackstream.types import Address
+
+_HEADINGS: Final = {
+    "name": ("name", "full name", "legal name", "investor name", "holder name", "investor"),
+    "first": ("first name", "given name"),
+    "last": ("last name", "family name", "surname"),
+}
+_COLUMNS: Final = (
+    WALLET,
+    *(
+        Column(key, headings, is_required=False, may_hold_names=True)
+        for key, headings in _HEADINGS.items()
+    ),
+)
+
+
+def read_names(
+    path: Path, layout: Layout, *, find: FindSigner, say: Callable[[str], None]
+) -> dict[Address, str]:
+    """Read each wallet's name. `say` gets the rows whose names cannot be decoded. Raises
+    InvalidInput."""
+    # A name grants nothing, so a column such as a KYC status is no reason to stop.
+    settings = replace(layout, checks_status=False)
+    rows = Rows(table_lines(path, _COLUMNS, settings), _COLUMNS, settings, is_deep=True)
+    if "name" not in rows and "last" not in rows:
+        raise TableRefused(f"{path.name} has no column of names: {settings.remedy('name=COLUMN')}")
+    bad = BadRows()
+    names = {}
+    undecoded = []
+    for row, wallet, (whole, first, last) in wallet_rows(rows, find, bad, terms=[]):
+        name = " ".join(whole.split() or f"{first} {last}".split())
+        if wallet is None or not name:
+            continue
+        # U+FFFD is what an earlier program left of a letter that it could not decode.
+        if UNDECODED.search(name) or "\ufffd" in name:
+            undecoded.append(row)
+        else:
+            names[wallet] = one_line(name)
+    bad.require_none()
+    if undecoded:
+        say(f"Names that are not UTF-8 are left out, in {listed_rows(undecoded)}: {SAVE_AS_UTF8}.")
+    return names
