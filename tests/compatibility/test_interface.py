@@ -25,13 +25,21 @@ BREAKS = {
         "deploy: dispute_window is 3600 ": "`dispute_window=3600`",
         "deploy: takes release$": "`release=`",
         "has yield_bps$": "`yield_bps`",
+        "Position: has (known_)?gain_usd6$": "`current_gain_usd6`",
         "refinance: grace_days is 60 ": "`grace_days=60`",
     },
     "console": {"refinance: grace_days is 60 ": "`grace_days=60`"},
     "json_keys": {
-        r"cluster (list|view) --json: has (yieldBps|incomeUsd6|seconds|supply|until)$": "`yieldBps`"
+        r"cluster (list|view) --json: has (yieldBps|incomeUsd6|seconds|supply|until)$": (
+            "`yieldBps`"
+        ),
+        "portfolio view --json: has dailyUsd6$": "`dailyUsd6`",
     },
-    "rest": {r"\.yieldBps$": "`yieldBps`"},
+    "rest": {
+        r"\.yieldBps$": "`yieldBps`",
+        r"/positions.*\.(gain|knownGain)Usd6$": "`knownGainUsd6`",
+        r"/valuation.*\.dailyUsd6$": "`dailyUsd6`",
+    },
     "environment": {r"LOCK_ABOVE_USD6 is 0 by default": "LOCK_ABOVE_USD6=0"},
     "contracts": {r"IdentityRegistry.*blockWallet": "`blockWallet`"},
 }

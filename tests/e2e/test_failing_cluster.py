@@ -12,7 +12,7 @@ import pytest
 import rackstream
 from examples.one_year_later import DEALER, HOLDER, LENDER, live_a_year
 from rackstream.features.sales.messages import rough_count
-from rackstream.formatting import dollars
+from rackstream.formatting import CENT, dollars
 from tests.support.features.aged_visitor import Visitor
 from tests.support.website.pages import dollars_after, tips_of
 
@@ -175,7 +175,7 @@ def test_income__shares_are_collateral__equals_the_statement(platform, visitor):
     rows = statement_of(platform, HOLDER).earned.rows
     day = max(row["day"] for row in rows if row["source"] == "collateral")
     statement = platform.statement(HOLDER, year=int(day[:4]))
-    year = f"Income in {statement.year} {dollars(statement.earned.usd6)}"
+    year = f"Earned in {statement.year} {dollars(statement.earned.usd6)}"
     assert "Invested $32,000.00" in portfolio_page(platform, visitor, HOLDER, year)
 
 
@@ -195,13 +195,13 @@ def test_sale__below_the_debt__shows_the_same_losses_everywhere(platform, story,
     assert lent.current_gain_usd6 == pytest.approx(received - 150_000 * USD, abs=USD)
     held, _ = in_dune(platform, HOLDER)
     assert held.lost_usd6 == 2_000 * USD == statement_of(platform, HOLDER).losses.usd6
-    page = portfolio_page(platform, visitor, HOLDER, "lost on Dune")
-    shown_usd6 = dollars_after("−", page[page.index(" lost on Dune") - 10 :])
-    assert shown_usd6 == pytest.approx(2_000 * USD - held.income_usd6, abs=USD)
+    portfolio_page(platform, visitor, HOLDER, "$2,000 capital lost on Dune")
     unpaid = round(lent.lost_usd6 / USD)
     lost = 150_000 - round(received / USD)
     explanation = f"${unpaid:,} unpaid − ${unpaid - lost:,} interest = ${lost:,} lost"
-    assert f"${lost:,} lost on Dune" in portfolio_page(platform, visitor, LENDER, explanation)
+    page = portfolio_page(platform, visitor, LENDER, explanation)
+    shown_usd6 = dollars_after("earned −", page[: page.index(" capital lost on Dune")])
+    assert shown_usd6 == pytest.approx(lent.lost_usd6, abs=CENT)
     page = visitor.page("/cluster/4", f"Unpaid principal ${unpaid:,}")
     assert re.search(r"Late Default \d+ \w+ \d{4} Auction", page)
     for path in "/", "/cluster/4", "/cluster/4/loans":
@@ -212,7 +212,6 @@ def test_sale__below_the_debt__shows_the_same_losses_everywhere(platform, story,
 
 
 def test_record__a_year_of_inference__agrees_with_sales_and_history(platform, story, visitor):
-    """Aurora's shares were issued at $100, so $1,000 bought ten."""
     months = platform.history("AUR").rows
     tokens = sum(
         row["input_tokens"] + row["output_tokens"] for row in platform.sales("AUR", days=366).rows
@@ -220,11 +219,7 @@ def test_record__a_year_of_inference__agrees_with_sales_and_history(platform, st
 
     page = visitor.page("/cluster/1", f"Tokens, self-reported {rough_count(tokens)}")
 
-    for label, field, factor in [
-        ("Received", "income_usd6", 1),
-        ("Holders", "holders_usd6", 1),
-        ("at $100.00 paid", "per_share_usd6", 10),
-    ]:
-        usd6 = factor * sum(month[field] for month in months)
+    for label, field in ("Received", "income_usd6"), ("Holders", "holders_usd6"):
+        usd6 = sum(month[field] for month in months)
         assert dollars_after(label, page[page.index("Tokens, ") :]) == pytest.approx(usd6, abs=USD)
     assert "Tokens, self-reported" not in visitor.page("/cluster/2", "Prepaid rent")

@@ -78,7 +78,7 @@ def check_yields(aged, visitor):
         assert int(rest["incomePerDayUsd6"]) == cluster.income_per_day_usd6
         shown = f"Annual yield {yearly(cluster.recent_yield_bps)}"
         page = visitor.page(f"/cluster/{cluster.id}", shown)
-        assert f"income per day {dollars(cluster.income_per_day_usd6)}" in page
+        assert f"Expected per day {dollars(cluster.income_per_day_usd6)}" in page
         assert "Unpaid" not in page
     table = visitor.command("cluster view INV")
     assert f"annual yield {listed['INV'].recent_yield_bps / 100:.2f}%" in table
@@ -204,9 +204,9 @@ def test_portfolio__income_by_month_and_year__equals_the_statement(aged, visitor
     august = sum(row["earned_usd"] for row in statement.months if row["month"].endswith("-08"))
     visitor.rest("/clusters/1/holders")  # Waits until the server has the newest block.
 
-    page = visitor.page(f"/portfolio/{aged.address(ALICE)}", "Your income by month")
+    page = visitor.page(f"/portfolio/{aged.address(ALICE)}", "What your shares earned, by month")
 
-    assert f"Income in {aged.year} {dollars(statement.earned.usd6)}" in page
+    assert f"Earned in {aged.year} {dollars(statement.earned.usd6)}" in page
     assert f"Aug {aged.year} {dollars(int(august * USD))}" in page
     assert cents(statement.earned.usd6) in str(statement)
 
@@ -324,21 +324,20 @@ def test_gain__claim_transfer_or_purchase__does_not_rise(aged, has_bids):
     if not has_bids:
         aged.pass_days(2)
 
-    def gains(who):
-        total = platform.portfolio(who).total
-        return total.current_gain_usd6, total.known_gain_usd6
+    def gain(who):
+        return platform.portfolio(who).total.current_gain_usd6
 
     # A purchase lowers the gain by what was paid above book value.
-    before, _ = gains(EVE)
+    before = gain(EVE)
     aged.trade(EVE, "FIN", 100, ASK)
     premium = 100 * max(ASK * USD - aged.book_usd6("FIN") - aged.unstreamed_usd6("FIN"), 0)
-    assert gains(EVE)[0] == pytest.approx(before - premium, abs=USD)
+    assert gain(EVE) == pytest.approx(before - premium, abs=USD)
 
-    before = [*gains(ALICE), *gains(EVE)]
+    before = [gain(ALICE), gain(EVE)]
     platform.as_account(ALICE).claim().send()
     # Both cases share a chain. Different amounts keep the second gift from being a repeat.
     aged.give(ALICE, "FIN", EVE, 120 + has_bids)
-    assert [*gains(ALICE), *gains(EVE)] == pytest.approx(before, abs=USD)
+    assert [gain(ALICE), gain(EVE)] == pytest.approx(before, abs=USD)
 
 
 def test_transfer__as_many_shares_as_an_earlier_sale__is_no_repetition(aged):

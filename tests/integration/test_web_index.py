@@ -97,7 +97,7 @@ def test_pages__index_killed_while_it_catches_up__show_the_whole_history_after_a
     assert "75.00%" in holders
     for page in (cluster, holders, portfolio, payments):
         assert f"Holders, payments and income by day are from block {head}." in page
-    assert "Your income by day" in portfolio
+    assert "What your shares earned, by day" in portfolio
     assert claim.txn_hash in portfolio
     assert f"rackstream_index_block {float(head)}" in metrics
     assert bad_cursor_statuses == [404, 404]

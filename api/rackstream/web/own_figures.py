@@ -14,7 +14,7 @@ from rackstream.domain.signing.codec import parse_address
 from rackstream.features.clusters.reader.blocks import ChainReader
 from rackstream.features.notices.reader import NoticeReader
 from rackstream.features.offerings.terms import describe_class
-from rackstream.features.portfolios.positions import held_units, total_of
+from rackstream.features.portfolios.positions import PositionKind, held_units, total_of
 from rackstream.features.portfolios.reader import PortfolioReader
 from rackstream.formatting import dollars, shares
 from rackstream.kit.web.routes import Routes
@@ -71,5 +71,9 @@ async def get_position(request: Request, address: str, clusters: str) -> Respons
     if trouble := await site.get(NoticeReader).trouble(reading, cluster_id):
         mine = trouble.payout_down(held_units(account)[cluster_id], account.loans)
         payout = site.render("own_payout.html", trouble=trouble, own=mine)
-    part = site.render("own_part.html", row=row) if row else None
+    part = None
+    if row:
+        # Only a position has what the shares earned as collateral.
+        earned = (held.income_usd6 for held in own if held.kind is PositionKind.SHARES)
+        part = site.render("own_part.html", row=row, earned_usd6=next(earned, row.earned))
     return wallet_answer(shares=shares(free), position=html, part=part, payout=payout)

@@ -102,7 +102,7 @@ async def get_portfolio(
     bids = open_bids(account) if account else []
     returns = None
     if account is not None:
-        stakes = borrowed, account.offers, bids, account.leases, account.dues
+        stakes = borrowed, account.offers, bids, account.leases, account.dues, account.subscriptions
         has_any = any([portfolio.rows, positions != [], *stakes])
         # After a withdrawal, a refreshed page can be empty. That is not an error.
         if not (has_any or parts["notices"] or parts["offices"] != [] or since_block(request)):

@@ -6,6 +6,7 @@ from dataclasses import replace
 
 from rackstream.domain.payments.spending import DEFAULT_DAYS, MAX_DAYS
 from rackstream.features.clusters.reader.blocks import BlockReader
+from rackstream.features.clusters.reader.figures import cluster_page
 from rackstream.features.history.origins import Origin
 from rackstream.features.history.reader import History
 from rackstream.features.history.record import Record, choose_span
@@ -23,7 +24,8 @@ async def read_record(
     """Return None before the cluster is live, and while its `history` is loading."""
     if not (history and history.months):
         return None
-    record = Record(history, choose_span(history, span), price_usd6)
+    paid = (await cluster_page(reading, history.cluster_id)).paid
+    record = Record(history, choose_span(history, span), price_usd6, paid.usd6 if paid else 0)
     if set(record.origins_usd6) <= {Origin.LEASES, Origin.PREPAID}:
         return record
     is_recent = reading.block.time - record.periods[0].start < DEFAULT_DAYS * DAY_SECONDS

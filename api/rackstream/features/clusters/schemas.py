@@ -93,8 +93,8 @@ class ListedCluster(Model):
         description="Total paid by customers since the start, in 10⁻⁶ dollars."
     )
     streamed_usd6: BigInteger = Field(
-        description="The income that has been released to holders so far, whether claimed or not,"
-        " in 10⁻⁶ dollars."
+        description="The income paid to holders so far, whether claimed or not, in 10⁻⁶ dollars. It"
+        " excludes what is still to stream."
     )
     rates: list[IncomeRate] = Field(
         description="The schedule on which received income is released to holders, as rates per"

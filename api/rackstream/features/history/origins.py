@@ -6,9 +6,12 @@ shown apart, and is deducted from the holders' part of the distributions that pa
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections import Counter, deque
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from enum import StrEnum
+from fractions import Fraction
 from typing import Final
 
 from rackstream.domain.revenue.ledger.ledger import Ledger
@@ -59,18 +62,40 @@ def _origin_of(payment: Payment) -> Origin:
     return Origin.REQUESTS if payment.source is Source.INFERENCE else Origin.LEASES
 
 
-def lasting_per_share_down(books: Books, excluded: Mapping[int, int]) -> Counter[int]:
-    """Sum by epoch what distributions gave a share without the excluded money. The amounts are in
-    10⁻¹² dollars, because a single distribution can give a share less than 10⁻⁶."""
-    arrivals = deque(sorted(excluded))
-    waiting_usd6 = 0
-    per_share = Counter[int]()
-    for time, event in books.distributions:
-        while arrivals and arrivals[0] <= epoch_at(time):
-            waiting_usd6 += excluded[arrivals.popleft()]
-        passed_usd6 = min(waiting_usd6, sum(event.fields[part] for part in _PARTS))
-        waiting_usd6 -= passed_usd6
-        if supply := books.supply_at(time):
+@dataclass(frozen=True)
+class Payouts:
+    """Running totals after each distribution: the holders' part, and what it gave one share without
+    the excluded money. A single distribution can give a share less than 10⁻⁶ dollars."""
+
+    holders_usd6: Sequence[int] = (0,)
+    per_share_usd12: Sequence[int] = (0,)
+
+    @classmethod
+    def of(cls, books: Books, excluded: Mapping[int, int]) -> Payouts:
+        """`excluded` has the excluded money by the epoch of its arrival."""
+        arrivals = deque(sorted(excluded))
+        waiting_usd6 = 0
+        holders_usd6 = [0]
+        per_share_usd12 = [0]
+        for time, event in books.distributions:
+            while arrivals and arrivals[0] <= epoch_at(time):
+                waiting_usd6 += excluded[arrivals.popleft()]
+            passed_usd6 = min(waiting_usd6, sum(event.fields[part] for part in _PARTS))
+            waiting_usd6 -= passed_usd6
             lasting_usd6 = max(event.fields["holdersUsd6"] - passed_usd6, 0)
-            per_share[epoch_at(time)] += lasting_usd6 * UNIT * UNIT // supply
-    return per_share
+            supply = books.supply_at(time)
+            usd12 = lasting_usd6 * UNIT * UNIT // supply if supply else 0
+            holders_usd6.append(holders_usd6[-1] + event.fields["holdersUsd6"])
+            per_share_usd12.append(per_share_usd12[-1] + usd12)
+        return cls(holders_usd6, per_share_usd12)
+
+    def per_share_down_usd12(self, paid_usd6: int) -> int:
+        """Return what a share has earned once the holders were paid this much. The oldest
+        distribution counts as paid first."""
+        count = bisect_right(self.holders_usd6, paid_usd6)
+        if count == len(self.holders_usd6):
+            return self.per_share_usd12[-1]
+        before_usd6, after_usd6 = self.holders_usd6[count - 1 : count + 1]
+        before_usd12, after_usd12 = self.per_share_usd12[count - 1 : count + 1]
+        streamed = Fraction(paid_usd6 - before_usd6, after_usd6 - before_usd6)
+        return before_usd12 + int(streamed * (after_usd12 - before_usd12))

@@ -6,7 +6,7 @@ import asyncio
 from bisect import bisect_right
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Final
 
 from rackstream.chain.views import Block
@@ -25,7 +25,7 @@ from rackstream.features.clusters.reader.blocks import BlockReader
 from rackstream.features.history.accounts import month_ends, monthly_accounts
 from rackstream.features.history.books import Books, BooksReader, Sale
 from rackstream.features.history.dated import Dated, in_periods, sum_of
-from rackstream.features.history.origins import Origin, income_by_origin, lasting_per_share_down
+from rackstream.features.history.origins import Origin, Payouts, income_by_origin
 from rackstream.features.income.sources import READINGS_KEPT, Lifetime, Payers
 from rackstream.features.leases.reader.curtailments import Curtailment
 from rackstream.features.outlooks.delivery import Delivery
@@ -40,7 +40,7 @@ DAYS: Final = 30
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Period:
     """A month, a day or an hour, from the Unix time `start`. `schemas.py` describes the figures,
-    and `origins.py` the last two. `from_sale_usd6` is the part of a sale price that paid the
+    and `origins.py` their origins. `from_sale_usd6` is the part of a sale price that paid the
     operator's arrears: it is distributed, but is no income."""
 
     start: int
@@ -56,7 +56,6 @@ class Period:
     debt_usd6: int
     from_sale_usd6: int
     origins_usd6: Mapping[Origin, int]
-    lasting_per_share_usd12: int
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -71,6 +70,7 @@ class History:
     accounts: Sequence[MonthAccounts] = ()
     days: Sequence[Period] = ()
     hours: Sequence[Period] = ()
+    payouts: Payouts = field(default_factory=Payouts)
     outages: Sequence[Outage] = ()
     disruptions: Sequence[Outage] = ()
     curtailments: Sequence[Curtailment] = ()
@@ -158,6 +158,7 @@ class HistoryReader:
             accounts=list(accounts),
             days=list(past.periods(midnights)),
             hours=list(past.periods(hours)),
+            payouts=Payouts.of(books, past.income[Origin.EXCLUDED]),
             outages=list(outages(lifetime.measured, is_down)),
             disruptions=list(outages(lifetime.measured, is_disrupted)),
             curtailments=await self._outlooks.notices.leases.curtailments_of(block, cluster_id),
@@ -174,14 +175,12 @@ class _Past:
         self.books = books
         self.sale = sale
         self.income = income_by_origin(lifetime, ledger)
-        self.lasting = lasting_per_share_down(books, self.income[Origin.EXCLUDED])
 
     def periods(self, bounds: Sequence[int]) -> Iterator[Period]:
         """Yield the periods between consecutive Unix times, which are on the hour."""
         epochs = [bound // EPOCH_SECONDS for bound in bounds]
         ends = [min(bound - 1, self.books.now) for bound in bounds]
         received = {origin: _by_period(sums, epochs) for origin, sums in self.income.items()}
-        lasting = _by_period(self.lasting, epochs)
         last_epoch = self.books.cluster.registered.last_epoch or self.ledger.life.stop
         debts = self.books.debts_up(ends[1:])
         _earlier, *distributed = in_periods(self.books.distributions, ends)
@@ -203,7 +202,6 @@ class _Past:
                 debt_usd6=debts[index],
                 from_sale_usd6=sum_of(arrears[index], "amountUsd6"),
                 origins_usd6=origins_usd6,
-                lasting_per_share_usd12=lasting[index],
             )
 
     def _per_share_down(self, distributions: Sequence[Dated]) -> int:

@@ -56,11 +56,12 @@ class Tokens(NamedTuple):
 @dataclass(frozen=True)
 class Record:
     """The values of `history_macros.html`. The part of $1,000 is that of shares which cost
-    `price_usd6` each."""
+    `price_usd6` each. `paid_usd6` has streamed to the holders by now; `history` can be older."""
 
     history: History
     span: Span
     price_usd6: int
+    paid_usd6: int
     sales: Sales | None = None
 
     @property
@@ -101,8 +102,8 @@ class Record:
 
     @property
     def since(self) -> str:
-        """The record's start in few words, for a list."""
-        start = self._times[0].start
+        """The cluster's start in few words, for a list."""
+        start = self.history.life.start
         if start // DAY_SECONDS == self.history.block.time // DAY_SECONDS:
             return filters.clock(start)
         return Span.YEAR.label(start) if self.span.unit == "month" else filters.short_day(start)
@@ -142,9 +143,22 @@ class Record:
 
     @property
     def per_thousand_down_usd6(self) -> int:
-        """What $1,000 of shares received, without one-off payments and related parties."""
-        per_share_usd12 = sum(period.lasting_per_share_usd12 for period in self.periods)
-        return per_share_usd12 * _STAKE_DOLLARS // self.price_usd6
+        """What $1,000 of shares have earned since the cluster's start, whatever the span. One-off
+        payments and those of related parties are left out."""
+        return self._per_thousand_down(self.history.payouts.per_share_down_usd12(self.paid_usd6))
+
+    @property
+    def to_stream_per_thousand_usd6(self) -> int:
+        distributed_usd6 = self._per_thousand_down(self.history.payouts.per_share_usd12[-1])
+        return distributed_usd6 - self.per_thousand_down_usd6
+
+    @property
+    def paid_to_lenders_usd6(self) -> int:
+        return sum(month.lenders_usd6 for month in self.history.months)
+
+    @property
+    def has_excluded_income(self) -> bool:
+        return any(month.origins_usd6[Origin.EXCLUDED] for month in self.history.months)
 
     @property
     def columns(self) -> dict[str, list[str]]:
@@ -191,15 +205,12 @@ class Record:
             bars.append(Bar(parts, [label, *lines]))
         return charts.row(bars, self._text("Dollars received"))
 
-    def payouts_usd6(self, party: str) -> list[int]:
-        return [
+    def payout_chart(self, party: str) -> str:
+        """Draw one party's income. Periods in which an outage left it nothing form one gap."""
+        amounts_usd6 = [
             period.lenders_usd6 if party == "lenders" else period.holders_usd6
             for period in self.periods
         ]
-
-    def payout_chart(self, party: str) -> str:
-        """Draw one party's income. Periods in which an outage left it nothing form one gap."""
-        amounts_usd6 = self.payouts_usd6(party)
         periods = zip(self.labels, amounts_usd6, self._incidents, strict=True)
         bars = []
         for is_gap, group in groupby(periods, lambda row: not row[1] and Incident.OUTAGE in row[2]):
@@ -243,6 +254,9 @@ class Record:
             [kind for kind, spans in times.items() if any(overlap(period, span) for span in spans)]
             for period in self._times
         ]
+
+    def _per_thousand_down(self, per_share_usd12: int) -> int:
+        return per_share_usd12 * _STAKE_DOLLARS // self.price_usd6
 
     def _text(self, name: str) -> str:
         return f"{name} by {self.span.unit}"

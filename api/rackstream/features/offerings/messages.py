@@ -34,7 +34,19 @@ STATE_WORDS: Final = {
 
 
 def describe_state(offering: OfferingReading) -> str:
+    if offering.state is OfferingState.FAILED and not offering.unrefunded_usd6:
+        return "failed"
     return "delivered in part" if offering.is_short else STATE_WORDS[offering.state]
+
+
+def describe_refund(offering: OfferingReading) -> str:
+    """Say what an ended offering has refunded, and what it still owes. Empty if that is nothing."""
+    sentences = []
+    if refunded_usd6 := offering.totals.refunded_usd6:
+        sentences.append(f"{dollars(refunded_usd6)} was refunded.")
+    if offering.unrefunded_usd6:
+        sentences.append(f"Subscribers can still claim {dollars(offering.unrefunded_usd6)}.")
+    return " ".join(sentences)
 
 
 def describe_test(tested: Mapping[str, Any], required_bps: int) -> str:
@@ -59,8 +71,8 @@ def describe_ending(offering: OfferingReading) -> str:
         text = (
             f"Only {totals.accepted_gpus:,} of {totals.planned_gpus:,} GPUs were accepted in time."
         )
-    if refund_usd6 := totals.subscribed_shares * offering.terms.price_usd6 - offering.spent_usd6:
-        text += f" Subscribers get {dollars(refund_usd6)} back."
+    if refund := describe_refund(offering):
+        text += f" {refund}"
     if lost_usd6 := offering.lost_advance_down(totals.issued_shares):
         text += (
             f" The supplier keeps an advance of {dollars(lost_usd6)} for the missing GPUs, which is"
@@ -162,7 +174,11 @@ class OfferingPage:
             return f"The GPUs run. Those that pass the test by {deliver_by} are paid for."
         if self.reading.has_ended_badly:
             return describe_ending(self.reading)
-        return "The cluster went live in time. What was not paid to the supplier is refunded."
+        return f"The cluster went live in time. {self.refund}".rstrip()
+
+    @property
+    def refund(self) -> str:
+        return describe_refund(self.reading)
 
     def at(self, second: int) -> str:
         return filters.moment(second, self.now)

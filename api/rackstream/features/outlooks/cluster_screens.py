@@ -64,8 +64,8 @@ class ShownCluster:
 def list_parts(clusters: Sequence[ShownCluster]) -> Iterator[Part]:
     """Give each cluster a row. Below, each warning names the clusters that have it."""
     table = table_of("", "id", "share", "name", "GPUs", "model", "region", "proof", "now")
-    numbers(table, "uptime", "utilisation", "shares", "income per day", "price", "annual return")
-    table.optional = ("income per day", "region", "name", "proof", "shares", "model")
+    numbers(table, "uptime", "utilisation", "shares", "expected per day", "price", "annual return")
+    table.optional = ("expected per day", "region", "name", "proof", "shares", "model")
     names_by_warning = defaultdict[str, list[str]](list)
     for cluster in clusters:
         reading = cluster.reading
@@ -132,10 +132,12 @@ def _figures(cluster: ShownCluster) -> Iterator[Fact]:
         command = f"rackstream cluster outlook {reading.id}"
         source = f"outlook({reading.id})" if uses_keywords() else command
         yield Fact("Return", f"{cluster.annual_return} a year, estimated: `{source}`")
+    paid = cluster.priced.cluster.paid
+    stream = paid and grown(paid, cluster.now)
     if received_usd6 := reading.income.received:
-        holders = dollars(reading.income.holders_assigned)
-        yield Fact("Income", f"{dollars(received_usd6)} so far, of which holders got {holders}")
-    if (paid := cluster.priced.cluster.paid) and (stream := grown(paid, cluster.now)).a_second:
+        holders = dollars(stream.usd6 if stream else 0)
+        yield Fact("Income", f"{dollars(received_usd6)} received, {holders} paid to holders so far")
+    if stream and stream.to_come:
         yield Fact("Streaming", tables.describe_stream(stream))
 
 

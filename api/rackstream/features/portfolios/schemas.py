@@ -32,8 +32,8 @@ from rackstream.schemas import (
 
 
 class PositionAmounts(Model):
-    """The amounts of a position. Its gain is book value + income + returned − paid. Income counts
-    even if it is not claimed yet. The gain is also value + taken out − paid."""
+    """The amounts of a position. Without transfers, its gain is current value + taken out −
+    paid."""
 
     paid_usd6: Usd6Amount
     returned_usd6: BigInteger = Field(
@@ -41,7 +41,9 @@ class PositionAmounts(Model):
         " loan repayments, in 10⁻⁶ dollars. If the position is a debt, this is the amount"
         " borrowed."
     )
-    income_usd6: Usd6Amount
+    income_usd6: BigInteger = Field(
+        description="The income or interest earned so far, claimed or not, in 10⁻⁶ dollars."
+    )
     book_usd6: SignedInteger = Field(
         description="The position's book value, in 10⁻⁶ dollars. A debt is negative."
     )
@@ -53,20 +55,6 @@ class PositionAmounts(Model):
     unbid_units: BigInteger = Field(
         description="The shares that would remain unsold after filling all open bids, in 10⁻⁶"
         " shares."
-    )
-    gain_usd6: SignedInteger | None = Field(
-        description="The total gain or loss, including income, with holdings at book value, in"
-        " 10⁻⁶ dollars. Null if the cost is unknown because shares were transferred without a"
-        " price."
-    )
-    known_gain_usd6: SignedInteger = Field(
-        description="The total gain or loss, including income, with holdings at book value, in"
-        " 10⁻⁶ dollars. Shares transferred without a price count as traded at that day's book"
-        " value."
-    )
-    bid_gain_usd6: SignedInteger | None = Field(
-        description="The gain if the position were sold at the open bids, in 10⁻⁶ dollars. Null if"
-        " the cost is unknown, or some shares have no bid."
     )
     value_usd6: SignedInteger = Field(
         description="The book value plus unclaimed money, in 10⁻⁶ dollars."
@@ -90,7 +78,7 @@ class PositionAmounts(Model):
     )
     invested_usd6: BigInteger = Field(
         description="The amount invested, in 10⁻⁶ dollars. Unlike `paidUsd6`, it excludes"
-        " repayments of the owner's own debts."
+        " refunds that were paid, and repayments of the owner's own debts."
     )
     lost_usd6: BigInteger = Field(
         description="The capital lost when the cluster retired: the amount invested or lent that"
@@ -226,7 +214,7 @@ class ConvertedAmounts(Model):
     rate_day: date | None = Field(description="The date of the exchange rate.")
     book: str | None = Field(description="The portfolio's book value, in `currency`.")
     claimable: str | None = Field(description="The money that can be claimed now, in `currency`.")
-    daily: str | None = Field(description="The income per day, in `currency`.")
+    daily: str | None = Field(description="The expected income per day, in `currency`.")
 
 
 class ValuationAnswer(Model):
@@ -242,12 +230,9 @@ class ValuationAnswer(Model):
         description="All money that the address can claim now, income or otherwise, in 10⁻⁶"
         " dollars."
     )
-    daily_usd6: BigInteger = Field(
-        description="The income per day at the current rate, in 10⁻⁶ dollars."
-    )
     income_per_day_usd6: BigInteger | None = Field(
-        description="The average daily income of the last 30 days, in 10⁻⁶ dollars. Null if"
-        " unknown, as on a cluster's first day."
+        description="The expected income per day, in 10⁻⁶ dollars: a forecast from each cluster's"
+        " last 30 paid days. Null if unknown, as on a cluster's first day."
     )
     operators: list[ListedExposure] = Field(
         description="The portfolio's book value by operator. A cluster with several operators"
@@ -319,9 +304,10 @@ def valuation_answer(block: Block, valuation: Valuation) -> ValuationAnswer:
     converted = None
     rate = valuation.rate
     if valuation.rates:
-        amounts = valuation.book_usd6, valuation.claimable_usd6, valuation.daily_usd6
+        amounts = valuation.book_usd6, valuation.claimable_usd6, valuation.income_per_day_usd6
         book, claimable, daily = (
-            f"{rate.convert_down(usd6):f}" if rate else None for usd6 in amounts
+            f"{rate.convert_down(usd6):f}" if rate and usd6 is not None else None
+            for usd6 in amounts
         )
         converted = ConvertedAmounts.from_record(
             valuation.rates, rate_day=rate and rate.day, book=book, claimable=claimable, daily=daily

@@ -165,7 +165,7 @@ def test_offers__auction_opens_and_ends__lapse_each_time(
     assert portfolio() == (0, 4)
 
 
-def test_pages__a_stranger_leads_the_auction__list_the_bid_and_use_it_for_the_ltv(
+def test_pages__a_stranger_leads_the_auction__list_the_bid_and_compare_the_debt_with_it(
     terminal, auctioned_cluster, recorded_scenario, get, customer
 ):
     recorded_scenario.give_usd(customer, 250_000 * USD)
@@ -183,8 +183,10 @@ def test_pages__a_stranger_leads_the_auction__list_the_bid_and_use_it_for_the_lt
     assert positions.json()["total"]["currentValueUsd6"] == "0"
     example = EXAMPLES["/v1/portfolio/{address}/positions"]
     assert shape_of(positions.json()["openBids"]) == shape_of(example["openBids"])
-    ltv_bps = -(-int(loans.json()["debtUsd6"]) * 10_000 // (250_000 * USD))
-    assert f"(LTV) {ltv_bps / 100:.2f}% of $250,000, the leading bid" in text_of(page.text)
+    sale_bps = -(-int(loans.json()["debtUsd6"]) * 10_000 // (250_000 * USD))
+    shown = text_of(page.text)
+    assert f"Debt to sale price {sale_bps / 100:.2f}% of $250,000, the leading bid" in shown
+    assert f"(LTV) {loans.json()['loanToValueBps'] / 100:.2f}%" in shown
 
 
 def test_auction__no_bid_reaches_the_floor__the_keeper_ends_it_and_the_next_is_lower(

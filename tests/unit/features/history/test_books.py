@@ -13,7 +13,7 @@ from rackstream.domain.revenue.debt_service import DebtService
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.features.history.accounts import month_ends, monthly_accounts
 from rackstream.features.history.books import Books, Sale
-from rackstream.features.history.origins import lasting_per_share_down
+from rackstream.features.history.origins import Payouts
 from tests.support.features.money_events import DAY, SHARE, USD, at, distribution, event, transfer
 
 RATE_BPS = 3_650
@@ -102,8 +102,12 @@ def test_month_ends__the_last_month_is_running__are_the_second_before_the_next_o
     assert month_ends([at(0), at(31), at(59)], now=at(40)) == [at(31) - 1, at(40)]
 
 
-def test_lasting_per_share__a_one_off__is_deducted_from_the_next_distribution(books):
-    per_share = lasting_per_share_down(books, {epoch_at(at(25)): 150 * USD})
+@pytest.mark.parametrize(
+    ("paid", "earned"),
+    [(0, 0), (90, 90), (450, 450), (450 + 100, 450 + (200 - 150) // 2), (650, 450 + 200 - 150)],
+)
+def test_payouts__a_one_off_and_a_running_stream__count_neither(books, paid, earned):
+    """The holders get $450, and then $200, of which $150 come from a one-off payment."""
+    payouts = Payouts.of(books, {epoch_at(at(25)): 150 * USD})
 
-    of_all_shares = [100 * per_share[epoch_at(at(day))] // 10**12 for day in (10, 20, 30)]
-    assert of_all_shares == [450, 0, 200 - 150]
+    assert 100 * payouts.per_share_down_usd12(paid * USD) == earned * 10**12

@@ -115,7 +115,7 @@ def test_portfolio__two_instalments_overlap__shows_one_days_rate_everywhere(
         assigned_usd6, abs=2
     )
     assert DAY <= streaming["until"] - invoiced.lastDueAt <= 28 * HOUR
-    assert f"more until {utc(streaming['until'])}" in " ".join(
+    assert f"still to stream, until {utc(streaming['until'])}" in " ".join(
         terminal.ok("portfolio view", holder).split()
     )
     of_holder, of_cluster = get(f"/v1/portfolio/{holder}", "/v1/clusters/1")

@@ -373,7 +373,7 @@ def test_claim__offering_failed__refunds_and_ends_the_notices(
     assert "$500.00 paid out: a refund" in terminal.ok("income claim", customer)
 
     view = terminal.json(f"portfolio view {customer}")
-    assert view["total"]["gainUsd6"] == "0"
+    assert view["total"]["currentGainUsd6"] == "0"
     assert notices(customer).keys() == {"failed-offering"}
     assert "already received your $500.00" in notices(customer)["failed-offering"]["text"]
     flows = [(trade["kind"], int(trade["amountUsd6"])) for trade in view["trades"]]

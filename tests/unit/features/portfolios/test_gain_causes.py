@@ -1,5 +1,7 @@
 """One line explains a portfolio's gain, and its terms add up."""
 
+from dataclasses import replace
+
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -16,12 +18,12 @@ def position(kind=PositionKind.SHARES, *, cluster_id=1, flags=(), **dollars):
 
 def test_explain_gain__running_and_sold_clusters__names_depreciation_and_the_loss():
     running = position(paid=30_000, income=9_823, worth=25_723, depreciation=4_277)
-    sold = position(cluster_id=2, paid=2_000, income=157, flags=["is_retired"])
+    sold = position(cluster_id=2, paid=2_000, income=157, lost=2_000, flags=["is_retired"])
 
     causes = explain_gain([running, sold])
 
-    # The sold cluster paid $157 of income, which lessens its loss.
-    assert str(causes) == "$9,823 income − $4,277 depreciation − $1,843 lost = +$3,703"
+    # The sold cluster's income counts as earned, and does not lessen its loss.
+    assert str(causes) == "$9,980 earned − $4,277 depreciation − $2,000 capital lost = +$3,703"
     assert causes.lost_on == [2]
 
 
@@ -36,9 +38,16 @@ def test_explain_gain__loan_in_default__separates_interest_from_the_write_down()
 
     accrued_interest = 700 + 320 - 1_000
     assert explain_gain([loan]).causes == {
-        Cause.INCOME: (30 + accrued_interest) * USD,
+        Cause.EARNED: 30 * USD,
+        Cause.ACCRUED: accrued_interest * USD,
         Cause.DEFAULT: -320 * USD,
     }
+
+
+def test_explain_gain__only_interest_and_a_loss__shows_cents_instead_of_bending_either():
+    loan = position(PositionKind.LOAN, paid=1_000, returned=599.4, income=230.4, lost=400.6)
+
+    assert str(explain_gain([loan])) == "$230.40 earned − $400.60 capital lost = −$170.20"
 
 
 def test_explain_gain__only_a_gift__has_nothing_to_explain():
@@ -47,6 +56,15 @@ def test_explain_gain__only_a_gift__has_nothing_to_explain():
     )
 
     assert explain_gain([gift.with_transfers([])]) is None
+
+
+def test_explain_gain__a_purchase_and_a_gift__names_all_that_was_earned():
+    bought = position(paid=1_000, worth=1_000, income=300)
+    gift = replace(position(cluster_id=2, paid=0, income=200), is_cost_known=False)
+
+    causes = explain_gain([bought, gift.with_transfers([])])
+
+    assert str(causes) == "$500 earned − $200 from holdings of unknown cost = +$300"
 
 
 _USD6 = st.integers(0, 10**10)
@@ -58,7 +76,7 @@ _POSITIONS = st.builds(
     income_usd6=st.integers(200 * USD, 10**10),
     returned_usd6=_USD6,
     worth_usd6=_USD6,
-    depreciation_usd6=_USD6,
+    depreciation_usd6=st.integers(USD, 10**10),
     is_retired=st.booleans(),
 )
 

@@ -64,16 +64,37 @@ def test_with_subscription__two_gpus_are_still_on_order__count_at_cost():
     assert position.book_usd6 == (740 + 250) * USD
 
 
+def test_with_subscription__a_part_was_refunded__leaves_invested_and_withdrawn():
+    shares = Position(kind=PositionKind.SHARES, cluster_id=1, paid_usd6=0, worth_usd6=750 * USD)
+
+    position = with_subscription(shares, subscription(awaits_gpus=False, refunded=250))
+
+    assert position.shown.terms == {"+ Withdrawn": 0, "− Invested": (1_000 - 250) * USD}
+    assert position.paid_back_bps == 0
+    assert position.current_gain_usd6 == 0
+
+
+def test_totals__a_part_was_refunded__count_it_as_neither_invested_nor_received():
+    refund = CashFlow(at(2), 250 * USD)
+    payments = [CashFlow(at(1), -1_000 * USD), refund, CashFlow(at(3), 30 * USD)]
+    ledger = Ledger(
+        payments=payments, refunds=[refund], transfers=[], has_bought=True, is_open=True
+    )
+
+    assert ledger.totals_usd6(at(1)) == (1_000 * USD, 0)
+    assert ledger.totals_usd6(at(3)) == ((1_000 - 250) * USD, 30 * USD)
+
+
 def test_receive__during_a_default__counts_at_the_forced_sales_price():
     holding = Holding()
 
     holding.receive(at(1), SHARE, in_default(forced_sale=75))
 
-    assert holding.transfers == [ValuedTransfer(at(1), (75 - 50) * USD, (100 - 50) * USD)]
+    assert holding.transfers == [ValuedTransfer(at(1), (75 - 50) * USD)]
 
 
 def test_transfer_flows__shares_come_and_go__are_paid_for_and_sold_at_their_value():
-    transfers = [ValuedTransfer(at(1), 25 * USD, 0), ValuedTransfer(at(2), -10 * USD, 0)]
+    transfers = [ValuedTransfer(at(1), 25 * USD), ValuedTransfer(at(2), -10 * USD)]
     ledger = Ledger(payments=[], transfers=transfers, has_bought=True, is_open=True)
 
     assert ledger.transfer_flows == [CashFlow(at(1), -25 * USD), CashFlow(at(2), 10 * USD)]

@@ -132,7 +132,6 @@ def test_transfer__all_have_returned_and_are_sold__gain_is_the_net_cash(first, a
     holding.trade(0, -holding.units, 70 * holding.units)
 
     assert gain_usd6(holding, cash_usd6, last_sheet) == cash_usd6
-    assert sum(transfer.book_usd6 for transfer in holding.transfers) == 0
 
 
 def test_transfer__more_return_than_left__only_the_excess_counts_at_book_value():

@@ -78,9 +78,11 @@ class HolderFlows:
             holding = await self._holdings.shares(
                 reading, account, self._cluster_id, wallets=family, entries=entries
             )
+        refunds = account.entries_in(self._cluster_id, EntryKind.WITHDRAWAL, EntryKind.REFUND)
         is_paid_out = bool(account.proceeds_usd6.get(self._cluster_id))
         return Ledger(
             payments=sorted(flow for flow in flows if flow.usd6),
+            refunds=[CashFlow(entry.time, entry.usd6) for entry in refunds],
             transfers=holding.transfers,
             has_bought=has_bought,
             lots_by_day=holding.lots_by_day,

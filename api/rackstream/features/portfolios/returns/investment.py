@@ -20,14 +20,24 @@ class InvestorRole(StrEnum):
 
 @dataclass(frozen=True, kw_only=True)
 class Ledger:
-    """A holding's payments and transfers. It `is_open` while the account still holds anything."""
+    """A holding's payments and transfers. It `is_open` while the account still holds anything.
+    `refunds` are those of its payments that paid a subscription back."""
 
     payments: Sequence[CashFlow]
     transfers: Sequence[ValuedTransfer]
     has_bought: bool
     is_open: bool
+    refunds: Sequence[CashFlow] = ()
     lots_by_day: Mapping[int, list[Lot]] = field(default_factory=dict)
     loans: Sequence[LoanPart] = ()
+
+    def totals_usd6(self, time: int) -> tuple[int, int]:
+        """Return what was invested and received until a Unix time. A refund counts as neither."""
+        amounts = [flow.usd6 for flow in self.payments if flow.time <= time]
+        refunded_usd6 = sum(flow.usd6 for flow in self.refunds if flow.time <= time)
+        paid_usd6 = -sum(usd6 for usd6 in amounts if usd6 < 0)
+        got_usd6 = sum(usd6 for usd6 in amounts if usd6 > 0)
+        return paid_usd6 - refunded_usd6, got_usd6 - refunded_usd6
 
     @property
     def transfer_flows(self) -> list[CashFlow]:
@@ -56,11 +66,13 @@ class Investment:
     def invested_usd6(self) -> int | None:
         if not self.ledger.has_bought:
             return None
-        return -sum(min(flow.usd6, 0) for flow in self.ledger.payments)
+        invested_usd6, _ = self.ledger.totals_usd6(self.valued_at)
+        return invested_usd6
 
     @property
     def received_usd6(self) -> int:
-        return sum(max(flow.usd6, 0) for flow in self.ledger.payments)
+        _, received_usd6 = self.ledger.totals_usd6(self.valued_at)
+        return received_usd6
 
     @property
     def flows_with_value(self) -> list[CashFlow]:

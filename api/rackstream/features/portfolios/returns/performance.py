@@ -68,12 +68,14 @@ async def read_performance(
 
 def _point(investments: Sequence[Investment], time: int, value_usd6: int) -> Point:
     """A net transfer counts as money invested if it came in, and as a payout if it went out."""
-    amounts = []
+    invested_usd6 = 0
+    total_usd6 = value_usd6
     for ledger in (found.ledger for found in investments):
-        amounts += [flow.usd6 for flow in ledger.payments if flow.time <= time]
-        amounts.append(sum(flow.usd6 for flow in ledger.transfer_flows if flow.time <= time))
-    invested_usd6 = -sum(min(usd6, 0) for usd6 in amounts)
-    return Point(time, invested_usd6, value_usd6 + sum(max(usd6, 0) for usd6 in amounts))
+        paid_in_usd6, received_usd6 = ledger.totals_usd6(time)
+        sent_usd6 = sum(flow.usd6 for flow in ledger.transfer_flows if flow.time <= time)
+        invested_usd6 += paid_in_usd6 + max(-sent_usd6, 0)
+        total_usd6 += received_usd6 + max(sent_usd6, 0)
+    return Point(time, invested_usd6, total_usd6)
 
 
 async def _values_down(

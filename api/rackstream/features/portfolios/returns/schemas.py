@@ -17,12 +17,12 @@ class InvestorReturn(Row):
     owner: Account
     role: InvestorRole
     invested_usd6: BigInteger | None = Field(
-        description="The amount that the account invested, in 10⁻⁶ dollars. Null if the cost is"
-        " unknown."
+        description="The amount that the account invested, less refunds that were paid, in 10⁻⁶"
+        " dollars. Null if the cost is unknown."
     )
     received_usd6: BigInteger = Field(
-        description="Income, repayments, sales, refunds and proceeds, whether claimed or not, in"
-        " 10⁻⁶ dollars."
+        description="Income, repayments, sales and proceeds, claimed or not, and unclaimed refunds,"
+        " in 10⁻⁶ dollars."
     )
     value_usd6: BigInteger = Field(
         description="The value of what is still held or due, in 10⁻⁶ dollars."
