@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import re
 from fractions import Fraction
+from pathlib import Path
 
 import pytest
 
+import rackstream
 from rackstream.chain.views import EARNED_SCALE, RATE_SCALE, AccountState, StreamState
 from rackstream.features.clusters.reader.blocks import ShareReading
 from rackstream.features.clusters.reader.figures import (
@@ -17,8 +20,8 @@ from rackstream.features.clusters.reader.figures import (
     stream_rates,
 )
 from rackstream.features.income.reader import claimable, grown, total
-from rackstream.formatting import rough_price, rough_share_count
-from rackstream.kit.web.filters import moment, price, rates
+from rackstream.formatting import parse_utc, rough_price, rough_share_count
+from rackstream.kit.web.filters import deadline, moment, price, rates
 from rackstream.types import Address
 
 NOW = 1_800_000_000
@@ -133,6 +136,27 @@ def test_rough_share_count__any_size__is_rounded_down_and_never_zero():
 def test_moment__future_time__says_tomorrow_or_the_date():
     assert moment(86_400 * 3 + 3_600, now=86_400 * 2) == "01:00 tomorrow"
     assert moment(86_400 * 9, now=86_400 * 2) == "00:00 on 10 Jan 1970"
+
+
+@pytest.mark.parametrize(
+    ("time", "shown"),
+    [
+        ("2027-03-05T00:00", "4 Mar 2027, 24:00 UTC"),
+        ("2027-01-01T00:00:59", "31 Dec 2026, 24:00 UTC"),
+        ("2027-03-05T09:30:59", "5 Mar 2027, 09:30 UTC"),
+    ],
+)
+def test_deadline__any_time__shows_the_last_open_day_and_no_later_minute(time, shown):
+    assert deadline(parse_utc(time)) == shown
+
+
+def test_templates__a_time_that_ends_something__is_shown_as_a_deadline():
+    ends = "(closes_at|deliver_by|expires_at|ends_at|due_at|deadline|lend_until|withdraw_until)"
+    other_format = re.compile(rf"{ends} \| (day|short_day|moment|clock)|\bat\([\w.]*{ends}\)")
+    templates = list(Path(rackstream.__file__).parent.rglob("*.html"))
+
+    assert templates
+    assert [path.name for path in templates if other_format.search(path.read_text())] == []
 
 
 def test_rates__pairs_of_time_and_rate__are_cut_to_nine_decimals():

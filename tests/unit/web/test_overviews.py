@@ -58,14 +58,28 @@ def test_sentence__markup_address_and_times__escapes_markup_and_formats_what_is_
     address = "0x" + "aB" * 20
 
     assert sentence(f"<b> {address} at 2027-01-05 06:59 UTC, 2027-13-45 06:59 UTC") == (
-        f'&lt;b&gt; <code class="hash">{address}</code> at 5 Jan 2027, 06:59, 2027-13-45 06:59 UTC'
+        f'&lt;b&gt; <code class="hash">{address}</code> at 5 Jan 2027, 06:59 UTC,'
+        " 2027-13-45 06:59 UTC"
     )
 
 
 def test_sentence__period_with_one_time_zone__formats_both_ends():
     text = sentence("2027-01-02 07:00 to 2027-01-02 10:00 UTC")
 
-    assert text == "2 Jan 2027, 07:00 to 2 Jan 2027, 10:00"
+    assert text == "2 Jan 2027, 07:00 to 2 Jan 2027, 10:00 UTC"
+
+
+@pytest.mark.parametrize(
+    ("text", "shown"),
+    [
+        ("Withdraw until {} UTC.", "Withdraw until 4 Mar 2027, 24:00 UTC."),
+        ("{} UTC", "4 Mar 2027, 24:00 UTC"),
+        ("From {} UTC on", "From 5 Mar 2027, 00:00 UTC on"),
+        ("{} UTC to 2027-03-07 00:00 UTC", "5 Mar 2027, 00:00 to 6 Mar 2027, 24:00 UTC"),
+    ],
+)
+def test_sentence__midnight__ends_the_day_before_unless_it_starts_something(text, shown):
+    assert sentence(text.format("2027-03-05 00:00")) == shown
 
 
 def test_gpu_map__more_gpus_than_rows__joins_neighbours_and_shows_lost_time():

@@ -20,7 +20,7 @@ from rackstream.features.offerings.reader.offerings import OfferingReading, Subs
 from rackstream.features.offerings.terms import WITHDRAWAL_NOTICE_SECONDS
 from rackstream.features.shares.contract import HoldingRefusal
 from rackstream.formatting import UNIT, counted, dollars, percent, shares
-from rackstream.kit.web import filters
+from rackstream.kit.web.filters import deadline
 from rackstream.types import BPS, EPOCH_SECONDS, Address, Epoch
 
 STATE_WORDS: Final = {
@@ -154,7 +154,7 @@ class OfferingPage:
                     "The terms are fixed. Subscriptions begin once the platform has checked them."
                 )
             missing = terms.soft_cap_shares - totals.subscribed_shares
-            closes = self.at(terms.closes_at)
+            closes = deadline(terms.closes_at)
             if missing > 0:
                 return (
                     f"{missing:,} more {_shares(missing)} must be subscribed by {closes}, or"
@@ -162,10 +162,10 @@ class OfferingPage:
                 )
             return f"Enough is subscribed to go ahead. Subscriptions end {closes}."
         if state is OfferingState.ALLOTTING:
-            until = self.at(terms.closes_at + ALLOTMENT_SECONDS)
+            until = deadline(terms.closes_at + ALLOTMENT_SECONDS)
             return f"Subscriptions are closed. Subscribers get their shares by {until}."
         if state is OfferingState.SOLD:
-            deliver_by = self.at(terms.deliver_by)
+            deliver_by = deadline(terms.deliver_by)
             if not self.cluster.is_earning:
                 return (
                     f"The GPUs must run by {deliver_by}, or everybody gets back what the supplier"
@@ -179,9 +179,6 @@ class OfferingPage:
     @property
     def refund(self) -> str:
         return describe_refund(self.reading)
-
-    def at(self, second: int) -> str:
-        return filters.moment(second, self.now)
 
     @property
     def withdraw_until(self) -> int:
@@ -208,7 +205,8 @@ class OfferingPage:
         if self.cluster.reading.reports.meters.epoch >= ends_with:
             command = f"rackstream offering pay-supplier {self.reading.cluster_id}"
             return f"{accepted} The present test is over, and `{command}` evaluates it."
-        return f"{accepted} The present test measures until {self.at(epoch_end(Epoch(ends_with)))}."
+        until = deadline(epoch_end(Epoch(ends_with)))
+        return f"{accepted} The present test measures until {until}."
 
     @property
     def warnings(self) -> list[Risk]:

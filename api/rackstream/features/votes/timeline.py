@@ -7,7 +7,7 @@ from typing import Final, Literal, NamedTuple
 
 from rackstream.features.votes.course import Course, Stage
 from rackstream.features.votes.proposal import NOTICE_SECONDS
-from rackstream.kit.web.filters import short_day
+from rackstream.kit.web.filters import deadline, short_day
 
 _ORDER: Final = list(Stage)
 _WITH_NOTICE: Final = (
@@ -33,13 +33,17 @@ def timeline_of(course: Course, now: int) -> list[Milestone]:
     ]
 
 
+def _date(second: int, now: int) -> str:
+    return deadline(second) if second > now else short_day(second)
+
+
 def _steps(course: Course, now: int) -> Iterator[tuple[Stage, str, str]]:
     """Yield each milestone's first stage, name and date."""
     proposal = course.proposal
     if proposal:
         yield Stage.PROPOSED, "Proposed", short_day(proposal.proposed_at)
-        yield Stage.VOTING, "Voting", short_day(proposal.snapshot_at)
-        yield Stage.WON, "Result", short_day(proposal.ends_at)
+        yield Stage.VOTING, "Voting", _date(proposal.snapshot_at, now)
+        yield Stage.WON, "Result", _date(proposal.ends_at, now)
     else:
         yield Stage.REQUESTED, "Requested", ""
         yield Stage.VOTING, "Voting", ""

@@ -13,7 +13,10 @@ from rackstream import formatting
 from rackstream.formatting import LAST_DATE, UNIT, price, short
 from rackstream.types import DAY_SECONDS, EPOCH_SECONDS
 
-_TIME: Final = re.compile(r"(\d{4}-\d\d-\d\d) (\d\d:\d\d)(?: UTC|(?= to \d{4}-))")
+_TIME: Final = re.compile(
+    r"(?P<start>\b(?:[Ff]rom|[Ss]ince|[Bb]etween) )?(?P<time>\d{4}-\d\d-\d\d \d\d:\d\d)"
+    r"(?: UTC)?(?:(?P<range>(?= to \d{4}-))|(?<= UTC))"
+)
 _ADDRESS: Final = re.compile(r"\b0x[0-9a-fA-F]{40}\b")
 
 
@@ -68,9 +71,14 @@ def day(second: int) -> str:
     return date_of(_utc(second))
 
 
-def last_day(deadline: int) -> str:
-    """Format the last day before a deadline. A deadline at midnight belongs to the day before."""
-    return day(deadline - 1)
+def deadline(second: int) -> str:
+    """Format the time at which something ends. Every deadline of a page or a review goes through
+    here. It is never a day alone, and midnight is 24:00 of the last day that is still open."""
+    if second > LAST_DATE:
+        return formatting.utc(second)
+    if clock(second) == "00:00":
+        return f"{day(second - DAY_SECONDS)}, 24:00 UTC"
+    return f"{day(second)}, {clock(second)} UTC"
 
 
 def short_day(second: int) -> str:
@@ -93,7 +101,7 @@ def clock_with_seconds(second: int) -> str:
 
 
 def moment(second: int, now: int) -> str:
-    """Format the time of day, with the date unless it is today."""
+    """Format the time of an event, with the date unless it is today. An end is a `deadline`."""
     days = second // DAY_SECONDS - now // DAY_SECONDS
     named = {0: "", 1: " tomorrow", -1: " yesterday"}.get(days)
     return clock(second) + (f" on {day(second)}" if named is None else named)
@@ -105,12 +113,17 @@ def sentence(text: str) -> str:
     return _ADDRESS.sub(r'<code class="hash">\g<0></code>', html)
 
 
-def _written(time: re.Match[str]) -> str:
+def _written(found: re.Match[str]) -> str:
+    """Any time that does not start something counts as a deadline."""
     try:
-        return f"{date_of(date.fromisoformat(time[1]))}, {time[2]}"
+        second = formatting.parse_utc(found["time"])
     except ValueError:
         # Names from the chain can look like a time.
-        return time[0]
+        return found[0]
+    if found["start"] is None and found["range"] is None:
+        return deadline(second)
+    zone = " UTC" if found["range"] is None else ""
+    return f"{found['start'] or ''}{day(second)}, {clock(second)}{zone}"
 
 
 def _utc(second: int) -> datetime:
@@ -153,7 +166,7 @@ FILTERS = {
     "short": short,
     "hex": bytes.hex,
     "day": day,
-    "last_day": last_day,
+    "deadline": deadline,
     "short_day": short_day,
     "date": date_of,
     "clock": clock,

@@ -58,7 +58,7 @@
       return row;
     }));
     days.hidden = !usage.length;
-    const until = key.expiresAt < 253_402_300_800 ? ` until ${new Date(key.expiresAt * 1000).toISOString().slice(0, 10)}` : '';
+    const until = key.expiresAt < 253_402_300_800 ? ` until ${new Date(key.expiresAt * 1000).toISOString().slice(0, 16).replace('T', ' ')} UTC` : '';
     const state = key.refusal ? `It cannot pay: ${key.refusal}.` : `It can pay ${money(key.roomUsd6)} more, within its limit of ${money(key.limitUsd6)}${until}.`;
     show(place, 'done', `The balance is ${money(key.balanceUsd6)}. This key spent ${money(chargeUsd6)} in the last 30 days. ${state}`);
   };

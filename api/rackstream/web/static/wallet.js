@@ -90,10 +90,11 @@ const wallet = (() => {
 
   /* Places: parts of the page with buttons and a status line. */
 
-  /** Rewrites the server's times in the pages' format. */
-  const withDays = (text) => text.replace(/(\d{4}-\d\d-\d\d) (\d\d:\d\d UTC)/g, (written, day, time) => {
-    const [, date, month, year] = new Date(day).toUTCString().split(' ');
-    return year ? `${Number(date)} ${month} ${year}, ${time}` : written;
+  /** Rewrites the server's times as `sentence` does in kit/web/filters.py: a deadline at midnight is 24:00 of the day before. */
+  const withDays = (text) => text.replace(/(\b(?:from|since|between) )?(\d{4}-\d\d-\d\d) (\d\d:\d\d) UTC/gi, (written, start = '', day, time) => {
+    const endsDay = !start && time === '00:00';
+    const [, date, month, year] = new Date(Date.parse(day) - (endsDay ? 86_400_000 : 0)).toUTCString().split(' ');
+    return year ? `${start}${Number(date)} ${month} ${year}, ${endsDay ? '24:00' : time} UTC` : written;
   });
 
   const show = (place, state, text, more = []) => {

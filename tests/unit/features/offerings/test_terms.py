@@ -54,10 +54,12 @@ async def test_terms__page_rest_and_commands__are_one_list(record, terminal, sce
         assert words in texts[name]
     assert "Shares are locked" in page
     assert "Shares are locked" not in first_page, "the list only counts ordinary risks"
-    assert "cannot sell before 1 Jan 2031" in page
+    assert "cannot sell before 31 Dec 2030, 24:00 UTC" in page
     # Withdrawals end at midnight, so the last day for them is the day before.
     (day,) = re.findall(r"withdraw until (\S+) 00:00", texts["Closing"])
-    assert f"Withdraw until {filters.date_of(date.fromisoformat(day) - timedelta(1))}" in page
+    last_day = date.fromisoformat(day) - timedelta(1)
+    assert f"Withdraw until {filters.date_of(last_day)}, 24:00 UTC" in page
+    assert f"Closes {filters.date_of(last_day + timedelta(2))}, 24:00 UTC" in page
     assert "The supplier gets 50 % in advance, which can be lost." in page
 
 

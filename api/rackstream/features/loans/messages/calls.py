@@ -358,8 +358,8 @@ class CallPage:
         if ready_at <= self.now:
             return "Anybody can have it done now."
         if waits_for:
-            return f"{others}, or without an answer until {filters.moment(ready_at, self.now)}."
-        notice = f"Its notice runs until {filters.moment(ready_at, self.now)}."
+            return f"{others}, or without an answer until {filters.deadline(ready_at)}."
+        notice = f"Its notice runs until {filters.deadline(ready_at)}."
         return f"{notice} It is shorter if the sponsor agrees." if is_sponsor_silent else notice
 
     @property
@@ -372,6 +372,6 @@ class CallPage:
             if consent.agreed:
                 sentences.append(f"{name} agreed {moment}")
             else:
-                lapse_day = filters.day(min(consent.lapses_at, self.call.limit))
-                sentences.append(f"{name} objected {moment}; that lapses on {lapse_day}")
+                lapses = filters.deadline(min(consent.lapses_at, self.call.limit))
+                sentences.append(f"{name} objected {moment}; that lapses on {lapses}")
         return ". ".join(sentences)
