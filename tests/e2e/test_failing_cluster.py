@@ -74,6 +74,10 @@ def portfolio_page(platform, visitor, who, part):
     return visitor.page(f"/portfolio/{platform.as_account(who).address}", part)
 
 
+def amount_before(label, text):
+    return dollars_after("", re.search(rf"(\$[\d,.]+) {label}", text)[1])
+
+
 def test_default__months_without_a_payment__lowers_the_value_and_asks_no_investor_to_pay(
     platform, visitor
 ):
@@ -200,8 +204,7 @@ def test_sale__below_the_debt__shows_the_same_losses_everywhere(platform, story,
     lost = 150_000 - round(received / USD)
     explanation = f"${unpaid:,} unpaid − ${unpaid - lost:,} interest = ${lost:,} lost"
     page = portfolio_page(platform, visitor, LENDER, explanation)
-    shown_usd6 = dollars_after("earned −", page[: page.index(" capital lost on Dune")])
-    assert shown_usd6 == pytest.approx(lent.lost_usd6, abs=CENT)
+    assert amount_before("capital lost on Dune", page) == pytest.approx(lent.lost_usd6, abs=USD)
     page = visitor.page("/cluster/4", f"Unpaid principal ${unpaid:,}")
     assert re.search(r"Late Default \d+ \w+ \d{4} Auction", page)
     for path in "/", "/cluster/4", "/cluster/4/loans":
@@ -223,3 +226,70 @@ def test_record__a_year_of_inference__agrees_with_sales_and_history(platform, st
         usd6 = sum(month[field] for month in months)
         assert dollars_after(label, page[page.index("Tokens, ") :]) == pytest.approx(usd6, abs=USD)
     assert "Tokens, self-reported" not in visitor.page("/cluster/2", "Prepaid rent")
+
+
+def on_terminal(portfolio, cluster):
+    """Read the figures from what `portfolio view --details` and `cluster view --details` print."""
+    return {
+        "invested": dollars_after("− invested", portfolio),
+        "gain": dollars_after("= gain", portfolio),
+        "earned": amount_before("earned", portfolio),
+        "still to stream": amount_before("still to stream", portfolio),
+        "paid to holders": amount_before("paid to holders", cluster),
+        "expected per day": dollars_after("expected per day", cluster[cluster.index("Specif") :]),
+    }
+
+
+def test_figures__after_a_year__have_one_value_in_every_interface(platform, story, visitor):
+    """Cirrus's last invoice is still streaming, and the holder has lost its money in Dune. The
+    holder has had 100 shares of Borealis since their issue at $100. Income streams on while the
+    interfaces are read, and some of them round to dollars."""
+    list(story)
+    holder = platform.as_account(HOLDER).address
+    console = visitor.console(
+        f"portfolio({HOLDER!r}, details=True)", "cluster(3, details=True)", "loan(1)"
+    )
+    positions = visitor.rest(f"/portfolio/{holder}/positions")
+    streaming = visitor.rest(f"/portfolio/{holder}")["streaming"]
+    rest = {
+        "invested": int(positions["total"]["investedUsd6"]),
+        "gain": int(positions["total"]["currentGainUsd6"]),
+        "earned": int(positions["total"]["incomeUsd6"]),
+        "still to stream": int(streaming["toComeUsd6"]),
+        "paid to holders": int(visitor.rest("/clusters/3")["streamedUsd6"]),
+        "expected per day": int(visitor.rest("/clusters/3/yield")["incomePerDayUsd6"]),
+    }
+    portfolio = portfolio_page(platform, visitor, HOLDER, "Expected per day")
+    cluster = visitor.page("/cluster/3", "Expected per day")
+    page = {
+        "invested": dollars_after("Invested", portfolio),
+        "gain": dollars_after("Gain +", portfolio),
+        "earned": amount_before("earned", portfolio),
+        "still to stream": amount_before("still to stream", portfolio),
+        "paid to holders": dollars_after("Paid to holders", cluster),
+        "expected per day": dollars_after("Expected per day", cluster),
+    }
+    command = on_terminal(
+        visitor.command(f"portfolio view {holder} --details"),
+        visitor.command("cluster view 3 --details"),
+    )
+
+    assert rest["still to stream"] > 100 * USD
+    for shown in page, command, on_terminal(console, console):
+        assert shown == pytest.approx(rest, abs=USD)
+    income_tab = portfolio[portfolio.index("What your holdings earn") :]
+    for earned in dollars_after("All", income_tab), statement_of(platform, HOLDER).earned.usd6:
+        assert earned == pytest.approx(rest["earned"], abs=USD)
+
+    (borealis,) = (row for row in positions["positions"] if row["clusterId"] == 2)
+    home = visitor.page("/", "Paid so far:")
+    on_card = dollars_after("Paid so far:", home[home.index("Borealis") :])
+    in_record = dollars_after("at $100.00 paid", visitor.page("/cluster/2", "$1,000 of shares"))
+    assert [on_card, in_record] == pytest.approx(
+        2 * [int(borealis["incomeUsd6"]) / 10], abs=CENT * 5
+    )
+
+    ltv_bps = visitor.rest("/clusters/1/loans")["loanToValueBps"]
+    for text in visitor.page("/cluster/1/loans", "(LTV)"), visitor.command("loan view 1"), console:
+        percent = re.search(r"LTV.*? ([\d.]+) ?%", text)[1]
+        assert 100 * float(percent) == pytest.approx(ltv_bps, abs=1.5)

@@ -1,7 +1,10 @@
 """Reads a local platform as its users do."""
 
 import shlex
+import subprocess
+import sys
 import time
+from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
@@ -46,4 +49,16 @@ class Visitor:
     def command(self, line):
         shown = CliRunner().invoke(root, [*shlex.split(line), *self.place])
         assert shown.exit_code == 0, shown.output
+        return text_of(shown.stdout)
+
+    def console(self, *calls):
+        """Run the calls in one `rackstream console`, which takes seconds to start."""
+        options = ["--network", self._platform.urls["chain"], "-c", "\n".join(calls)]
+        shown = subprocess.run(
+            [sys.executable, "-m", "rackstream", "console", *options],
+            cwd=Path(self._platform.deployments).parent,
+            capture_output=True,
+            check=True,
+            text=True,
+        )
         return text_of(shown.stdout)
