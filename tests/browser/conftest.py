@@ -143,13 +143,21 @@ def urls() -> dict[str, str]:
     return {"wallet_rpc_url": "http://127.0.0.1:8545"}
 
 
+@pytest.fixture
+def confirmations() -> int:
+    return 0
+
+
 @pytest_asyncio.fixture(loop_scope="module")
-async def server(market: Market, urls: dict[str, str]) -> AsyncIterator[httpx.AsyncClient]:
+async def server(
+    market: Market, urls: dict[str, str], confirmations: int
+) -> AsyncIterator[httpx.AsyncClient]:
     """Asks the application, without a socket."""
     client = BatchingClient(
         str(networks.active_provider.http_uri), chain_id=market.deployment.chain_id
     )
-    app = create_app(client, market.deployment, ManualClock(0), web_settings(**urls))
+    settings = web_settings(confirmations=confirmations, **urls)
+    app = create_app(client, market.deployment, ManualClock(0), settings)
     async with httpx.AsyncClient(
         transport=httpx.ASGITransport(app=app, raise_app_exceptions=False), base_url=ORIGIN
     ) as server:
@@ -182,11 +190,13 @@ async def open_page(
                 # have started that read before the test changed the chain.
                 await asyncio.wait(running)
             parts = urlsplit(url)
+            cookies = await route.request.frame.page.context.cookies(url)
+            cookie = "; ".join(f"{each['name']}={each['value']}" for each in cookies)
             request = server.request(
                 route.request.method,
                 f"{parts.path}?{parts.query}",
                 content=route.request.post_data_buffer,
-                headers={"origin": ORIGIN, "content-type": "application/json"},
+                headers={"origin": ORIGIN, "content-type": "application/json", "cookie": cookie},
             )
             task = asyncio.create_task(request)
             running.add(task)

@@ -89,8 +89,11 @@ async def test_pages__good_day_and_auction__fit_one_screen_and_warn(
     await check_looks(page, "offerings-open")
     await check_total("/cluster/1/offering", "12,50", "Enter a whole number")
     await check_total("/cluster/1/offering", "12", "You pay $1,200.00")
+    await check_total("/cluster/1/offering", "99,999", "The offering has only")
     await check_page_and_review("offering", "/cluster/1/offering", "20")
     await expect(risks).to_contain_text("Not fully financed")
+    # The review has connected the wallet, which has $10,000.
+    await check_total("/cluster/1/offering", "101", "this address has only $10,000.00")
 
     # The shares are sold, the hardware is accepted, and half of the loan is funded.
     let_name_reporters(recorded_scenario.system, oracle_admin, admin)
@@ -100,6 +103,7 @@ async def test_pages__good_day_and_auction__fit_one_screen_and_warn(
     offered.accept(ReporterGroup(recorded_scenario.system.oracle, keys, keeper))
     offered.lend(PRINCIPAL // 2)
     await check_total("/cluster/1/loans", "12,50", "For $12.50, you get")
+    await check_total("/cluster/1/loans", "9,000,000", "is more than can be lent now")
     await check_page_and_review("loan", "/cluster/1/loans", "1,000")
     await expect(risks).to_contain_text("No early withdrawal")
 

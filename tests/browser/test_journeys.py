@@ -15,11 +15,12 @@ from playwright.async_api import Route, expect
 from rackstream.chain.contracts import ZERO_ADDRESS
 from rackstream.domain.payments.api_key import ApiKey
 from rackstream.domain.payments.work import model_id_of
+from rackstream.features.leases.extension import plan_extension
 from rackstream.features.payments import plans
-from tests.browser.conftest import HOSTILE_NAME, Market, follow
+from tests.browser.conftest import HOSTILE_NAME, Market, follow, keep_picture
 from tests.browser.test_pages import check_looks
 from tests.support.contracts.payments import CollectingGateway
-from tests.support.contracts.scenario import USD, current_epoch
+from tests.support.contracts.scenario import USD, current_epoch, travel_to_epoch
 from tests.support.features.marketplace import FUNDS, Marketplace
 from tests.support.website.browser_wallet import BrowserWallet
 
@@ -62,9 +63,11 @@ def urls() -> Iterator[dict[str, str]]:
         server.shutdown()
 
 
-async def test_rent__with_an_ssh_key__publishes_it_and_can_extend_and_end(
-    open_page, marketplace, wallet
+@pytest.mark.parametrize("confirmations", [12])
+async def test_rent__with_confirmations__each_next_page_knows_the_order(
+    open_page, marketplace, wallet, confirmations
 ):
+    """The customer rents, extends and ends. None of these transactions becomes final."""
     operator = marketplace.scenario.operator
     first = current_epoch() + 1
     offer = {
@@ -82,6 +85,7 @@ async def test_rent__with_an_ssh_key__publishes_it_and_can_extend_and_end(
         "salt": 0,
     }
     marketplace.leases.post(tuple(offer.values()), sender=operator)
+    chain.mine(confirmations)
     page = await open_page("/market")
     await follow(page.locator("a[href^='/rent?offer=']").first)
     await page.get_by_label("GPUs", exact=True).fill("2")
@@ -95,6 +99,7 @@ async def test_rent__with_an_ssh_key__publishes_it_and_can_extend_and_end(
     await page.get_by_role("button", name="Rent").click()
     await expect(page.locator("#rent .note")).to_contain_text("Lease 1 has your SSH key")
     await check_looks(page, "rent")
+    await expect(page.get_by_label("Hours")).to_have_value("")
     assert marketplace.stablecoin.balanceOf(marketplace.customer) == FUNDS - 2 * 10 * 2 * USD
     assert wallet.sent()[-1]["data"] == (
         marketplace.leases.setKey.encode_input(1, SSH_KEY.encode()).to_0x_hex()
@@ -104,10 +109,12 @@ async def test_rent__with_an_ssh_key__publishes_it_and_can_extend_and_end(
     await page.get_by_label("More hours").fill("10")
     await page.get_by_role("button", name="Extend").click()
     await expect(page.locator("#stay .note")).to_contain_text("Lease 2 has your SSH key")
+    await expect(page.get_by_role("button", name="Extend")).to_have_count(0)
     await check_looks(page, "extended")
 
     # A new key is written to both leases of the stay.
-    other = await open_page("/lease/1")
+    other = await page.context.new_page()
+    await other.goto("/lease/1")
     await other.get_by_label("SSH public key").fill(f"{SSH_KEY[:-1]}B")
     await other.get_by_role("button", name="Set key").click()
     await expect(other.locator("#access .note")).to_contain_text("Lease 2 has your SSH key")
@@ -117,7 +124,42 @@ async def test_rent__with_an_ssh_key__publishes_it_and_can_extend_and_end(
     await expect(page.locator("#access")).to_contain_text("SSH key SHA256:")
     await page.click("text=End the lease early")
     await expect(page.locator("#access .note")).to_contain_text("Its refund is $36.00")
+    await expect(page.get_by_role("button", name="End the lease early")).to_have_count(0)
     assert marketplace.stablecoin.balanceOf(marketplace.customer) == FUNDS - (40 + 4) * USD
+
+
+async def test_end__hour_turns_during_the_review__asks_again_and_pays_the_new_refund(
+    open_page, marketplace, wallet
+):
+    """The lease costs $4 an hour for 10 hours, and ending it costs 10 % of the rest. Lease 2
+    extends it."""
+    customer = marketplace.customer
+    marketplace.rent(customer, gpus=2, hours=10, price_usd6=2 * USD)
+    marketplace.record.send(customer, plan_extension, 1, 10)
+    first = current_epoch() + 1
+    travel_to_epoch(first)
+    before = marketplace.stablecoin.balanceOf(customer)
+    page = await open_page("/lease/1", reviews=True)
+    review = page.locator(".review")
+
+    async def confirm() -> None:
+        await page.get_by_label("I accept").check()
+        await page.click(".review .button")
+
+    await page.click("text=End the lease early")
+    await expect(review).to_contain_text("refunds $32.40")
+    await expect(review).to_contain_text("the refund falls to $28.80")
+    travel_to_epoch(first + 1)
+    await confirm()
+
+    await expect(review).to_contain_text("This order has changed")
+    await expect(review).to_contain_text("refunds $28.80")
+    await keep_picture(page, "changed-review")
+    assert not wallet.sent()
+    await confirm()
+    await expect(page.locator("#access .note")).to_contain_text("Its refund is $28.80")
+    assert marketplace.stablecoin.balanceOf(customer) == before + 28_800_000
+    await expect(page.locator("#stay").get_by_role("link", name="lease 2")).to_be_visible()
 
 
 async def test_claim__only_royalties__pays_them(open_page, marketplace, keeper, accounts):
@@ -155,8 +197,10 @@ async def test_keys__deposit_create_revoke_withdraw__each_is_on_chain(open_page,
     await page.press("#deposit", "Enter")
     await expect(page.locator("#balance")).to_contain_text("Your balance is $25.00.")
 
+    await page.get_by_label("Name").fill("Laptop")
     await page.click("text=Create key")
     await expect(page.locator("#keys")).to_contain_text("$20.00")
+    await expect(page.locator("#keys tbody th")).to_contain_text("Laptop")
     key = ApiKey.parse(await page.inner_text(".secret code"))
     assert key.payer == customer.address
     assert payments.channel(customer, key.signer.address, GATEWAY).limitUsd6 == 20 * USD
@@ -169,13 +213,22 @@ async def test_keys__deposit_create_revoke_withdraw__each_is_on_chain(open_page,
         payments.channel(customer, key.signer.address, GATEWAY).expiresAt <= chain.pending_timestamp
     )
 
-    await page.fill("#withdrawal", "25")
+    # The customer cancels a first request, and then asks for everything.
+    await page.fill("#withdrawal", "5")
+    await page.press("#withdrawal", "Enter")
+    await page.get_by_role("button", name="Cancel the request").click()
+    await expect(page.locator("#balance .note")).to_have_text("Your withdrawal is cancelled.")
+    await expect(page.locator("#balance .notice")).to_be_hidden()
+    await page.get_by_role("button", name="Max").click()
     await page.press("#withdrawal", "Enter")
     await expect(page.locator("#balance")).to_contain_text("You can withdraw $25.00")
+    await expect(page.locator("#balance .notice")).to_contain_text("the request lapses")
+    await check_looks(page, "withdrawal")
     chain.mine(timestamp=int(chain.pending_timestamp) + 86_400)
     await page.reload()
     await page.get_by_role("button", name="Withdraw $25.00").click()
     await expect(page.locator("#balance")).to_contain_text("You withdrew $25.00.")
+    await expect(page.locator("#balance .button")).to_have_text(["Deposit", "Request"])
     assert marketplace.stablecoin.balanceOf(customer) == FUNDS
 
 
@@ -234,6 +287,11 @@ async def test_chat__markup_from_the_model__stays_text_and_one_key_pays(
     await expect(page.locator(".answer")).to_have_text(f"{HOSTILE_NAME} <b>é")
     assert len(wallet.sent()) == 3
     assert marketplace.stablecoin.balanceOf(marketplace.customer) == FUNDS - USD
+
+    # A question of only spaces is not sent.
+    await page.fill("#question", "   ")
+    await page.press("#question", "Enter")
+    await expect(page.locator("#question:invalid")).to_have_count(1)
 
     await page.fill("#question", "And then?")
     await page.get_by_role("button", name="Ask").click()

@@ -89,6 +89,13 @@ async def test_buy__not_admitted__applies_and_finds_the_order_again(
     assert marketplace.share.balanceOf(marketplace.customer) == 100 * SHARE
     assert len(wallet.sent()) == 2, "the approval and the trade"
 
+    # The first visit of the checklist has the order in its address.
+    await page.go_back()
+    await page.go_back()
+    assert "kind=order" in page.url
+    await expect(page.locator("[data-continue]")).to_be_visible()
+    await expect(page.locator("[data-continue]")).to_have_text("See the clusters")
+
 
 async def test_buy__no_wallet__offers_ways_into_a_phones_wallet(open_page):
     page = await order_100_shares(open_page, wallets=())

@@ -33,6 +33,8 @@ async def test_trade__post_buy_sell_and_cancel__each_by_wallet(open_page, market
     await page.click("#buy >> text=Sell")
     await page.fill("#sell-amount", "400")
     await page.fill("#sell-price", "30.40")
+    await page.click("#sell >> text=More options")
+    await page.fill("#sell [name=smallest]", "1")
     await expect(page.locator("#sell output")).to_contain_text("$12,160.00 for 400 shares, if")
     await page.click("#sell form .button")
     await expect(page.locator("#sell .note")).to_contain_text("is posted")
@@ -61,6 +63,7 @@ async def test_trade__post_buy_sell_and_cancel__each_by_wallet(open_page, market
     # The newcomer sells 50 of them to the $29 bid.
     await page.click("#buy >> text=Sell")
     await page.click("#sell >> text=New order")
+    await expect(page.locator("#sell [name=smallest]")).to_have_value("")
     await page.fill("#sell-amount", "all")
     await expect(page.locator("#sell-amount")).to_have_value("250")
     await page.fill("#sell-amount", "50")
@@ -107,7 +110,7 @@ async def test_post__far_below_the_bid__is_signed_only_after_the_warning_is_ackn
 async def test_change_price__taken_meanwhile_and_declined__can_be_finished_with_the_rest(
     open_page, marketplace, wallet
 ):
-    """The holder offers 400 shares to a friend, who takes 150 while the review is open."""
+    """The holder offers 400 shares to a friend, who takes 150 just before the cancellation."""
     friend = marketplace.newcomer
     _, offer = marketplace.post(marketplace.holder, taker=friend.address, min_shares=100 * SHARE)
     marketplace.approve_all(friend)
@@ -123,16 +126,17 @@ async def test_change_price__taken_meanwhile_and_declined__can_be_finished_with_
     await page.get_by_label("New price").fill("31")
     await page.click("#change .button")
     await expect(page.locator(".review")).to_contain_text("400 shares at $31.00")
-    marketplace.market.take(offer, 150 * SHARE, sender=friend)
+    wallet.before_sending = lambda: marketplace.market.take(offer, 150 * SHARE, sender=friend)
     await sign("Cancel your offer to sell at $30.40")
 
     # The page asks again. The holder agrees, but declines in the wallet.
     await expect(page.locator(".review")).to_contain_text("Somebody has taken 150 shares")
     await keep_picture(page, "price-taken")
+    wallet.before_sending = None
     wallet.errors["eth_sendTransaction"] = REJECTED
     await sign("250 shares at $31.00")
     await expect(page.locator("#change h2")).to_have_text("Post your offer again")
-    await expect(page.locator("#change-status")).to_contain_text("You declined the next step")
+    await expect(page.locator("#change-status")).to_contain_text("Nothing more was sent")
     await expect(page.locator("#own li")).to_have_count(0)
     await keep_picture(page, "price-declined")
 
@@ -142,6 +146,20 @@ async def test_change_price__taken_meanwhile_and_declined__can_be_finished_with_
     await expect(page.locator("#own h2")).to_have_text(["Your offer: sell 250 at $31.00"])
     await expect(page.locator("#book")).to_contain_text("only for")
     await keep_picture(page, "price-changed")
+
+
+async def test_buy__declined_after_the_approval__says_what_was_sent(open_page, marketplace, wallet):
+    marketplace.post(marketplace.holder)
+    wallet.accounts = [marketplace.newcomer.address]
+    wallet.before_sending = lambda: wallet.errors.update(eth_sendTransaction=REJECTED)
+    page = await open_page("/cluster/1/market")
+    await page.fill("#buy-amount", "3040")
+
+    await page.click("#buy form .button")
+
+    await expect(page.locator("#buy .note")).to_have_text(
+        "You declined in your wallet. Only the approval was sent, which moves no money."
+    )
 
 
 async def test_buy__reloaded_while_the_wallet_sends__shows_that_trade(

@@ -115,7 +115,7 @@ async def get_cluster(
 async def offerings_page(request: Request, before: str = "") -> Response:
     """Show the newest offerings, with a link to older ones."""
     site = site_of(request)
-    reading = await site.get(ChainReader).latest()
+    reading = await site.get(ChainReader).since(since_block(request))
     last = parse_id(before) if before else reading.cluster_count + 1
     cache = site.get(OfferingCache)
     offered = [cluster_id for cluster_id in await cache.offered(reading) if cluster_id < last]

@@ -42,7 +42,7 @@ from rackstream.features.trades import messages as trade_messages
 from rackstream.features.votes import messages as vote_messages
 from rackstream.formatting import price
 from rackstream.kit.web.routes import Routes
-from rackstream.kit.web.site import since_block, site_of
+from rackstream.kit.web.site import parse_block, site_of
 from rackstream.kit.web.wallet import wallet_answer
 from rackstream.types import Address
 
@@ -223,7 +223,7 @@ async def get_outcome(
     searches the blocks after that one."""
     platform = site_of(request).platform
     client = platform.client
-    since = since_block(request)
+    since = parse_block(request.query_params.get("since", ""))
     call = await _parse_call(
         platform, parse_address(address, "address"), parse_address(to, "to"), data
     )

@@ -33,7 +33,7 @@ from rackstream.features.sales.page import sales_section
 from rackstream.features.sales.reader import SalesCache
 from rackstream.index.chain_index import ChainIndex
 from rackstream.kit.web.routes import Routes
-from rackstream.kit.web.site import Site, parse_id, site_of
+from rackstream.kit.web.site import Site, parse_id, since_block, site_of
 from rackstream.service.metrics import CONTENT_TYPE
 from rackstream.service.web.problems import status_of
 from rackstream.statement.income_statement import FIRST_YEAR, parse_period
@@ -56,7 +56,7 @@ async def get_operator(request: Request, cluster_id: str) -> Response:
     """Show what a cluster's operator, its reporters and a keeper have to do now."""
     site = site_of(request)
     number = parse_id(cluster_id)
-    reading = await site.get(ChainReader).latest()
+    reading = await site.get(ChainReader).since(since_block(request))
     found, tranches = await reading.waterfall(number)
     cluster = ClusterPage(found, reading.block.time)
     due = await site.get(DueCallReader).read(found.id, reading.block.number)

@@ -1,4 +1,8 @@
-"""Answers a ticket while the user types: the order's total, and what it would earn at its price."""
+"""Answers a ticket while the user types: the order's total, and what it would earn at its price.
+
+A ticket plans the order as its review does, and shows the same refusal. Without a wallet that is
+ready (`can_plan`), it quotes what the market or the offering has for anybody.
+"""
 
 from __future__ import annotations
 
@@ -14,20 +18,21 @@ from rackstream.features.clusters.outlook import Outlook
 from rackstream.features.clusters.reader.blocks import BlockReader, ChainReader
 from rackstream.features.notices.reader import NoticeReader
 from rackstream.features.notices.trouble import Step
+from rackstream.features.offerings.plans import subscribe
 from rackstream.features.offerings.reader.offerings import OfferingCache
 from rackstream.features.offerings.routes import parse_whole_shares
 from rackstream.features.outlooks.reader import OutlookReader
 from rackstream.features.trades.book_value import read_book_value
 from rackstream.features.trades.messages import describe_quote
-from rackstream.features.trades.orders import average_of, cost_of, units_of
+from rackstream.features.trades.orders import Order, Take, average_of, cost_of, units_of
 from rackstream.features.trades.plans.planner import OfferDraft, near_market
 from rackstream.features.trades.reader import TradeCache
-from rackstream.features.trades.routes import parse_draft, parse_order
+from rackstream.features.trades.routes import parse_draft, parse_order, plan_ticket
 from rackstream.formatting import UNIT, cents, counted, share_count
 from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import Site, since_block, site_of
-from rackstream.kit.web.wallet import parse_clusters, wallet_answer
-from rackstream.types import ClusterId
+from rackstream.kit.web.wallet import can_plan, parse_clusters, simulated_plan, wallet_answer
+from rackstream.types import Address, ClusterId
 
 routes: Final = Routes(Path(__file__).parent)
 
@@ -58,20 +63,18 @@ class Earnings:
 
 @routes.wallet("/quote")
 async def get_quote(request: Request, address: str, price: str = "") -> Response:
-    """Quote an order on the market. Does not check who may hold the shares."""
+    """Quote an order on the market, which is an offer if it has a `price`."""
     site = site_of(request)
     order = parse_order(request)
     reading = await site.get(ChainReader).since(since_block(request))
-    trades = site.get(TradeCache)
     cluster_id = reading.known(order.cluster_id)
+    takes = None
+    if await can_plan(request, invests=order.is_purchase):
+        _, takes = await plan_ticket(request)
     if price.strip():
         return await _quote_offer(site, reading, parse_draft(request))
-    taker = parse_address(address, "address")
-    quotes = await trades.quotes(reading.block, cluster_id)
-    offers = await trades.best_offers(
-        reading.block, cluster_id, is_sale=order.is_purchase, taker=taker
-    )
-    takes = await order.fill(near_market(offers, order, quotes))
+    if takes is None:
+        takes = await _best_takes(site, reading, order, parse_address(address, "address"))
     text = describe_quote(order, takes)
     if not (takes and order.is_purchase):
         return wallet_answer(text=text)
@@ -79,6 +82,16 @@ async def get_quote(request: Request, address: str, price: str = "") -> Response
     price_usd6 = average_of(units_of(takes), cost_usd6)
     prospects = await _prospects(site, reading, cluster_id, price_usd6, cost_usd6)
     return wallet_answer(text=text, cost=cents(cost_usd6), prospects=prospects)
+
+
+async def _best_takes(site: Site, reading: BlockReader, order: Order, taker: Address) -> list[Take]:
+    """Fill an order from the best offers, without asking who may hold the shares."""
+    trades = site.get(TradeCache)
+    quotes = await trades.quotes(reading.block, order.cluster_id)
+    offers = await trades.best_offers(
+        reading.block, order.cluster_id, is_sale=order.is_purchase, taker=taker
+    )
+    return await order.fill(near_market(offers, order, quotes))
 
 
 async def _quote_offer(site: Site, reading: BlockReader, draft: OfferDraft) -> Response:
@@ -96,11 +109,17 @@ async def _quote_offer(site: Site, reading: BlockReader, draft: OfferDraft) -> R
 async def get_subscription_quote(request: Request, clusters: str, shares: str = "") -> Response:
     site = site_of(request)
     count = parse_whole_shares(shares)
-    reading = await site.get(ChainReader).latest()
+    reading = await site.get(ChainReader).since(since_block(request))
     cluster_id = parse_clusters(clusters)[0]
     offering = await site.get(OfferingCache).offering(reading, cluster_id)
     if offering is None:
         raise TransactionRefused("This cluster has no offering.", value=clusters)
+    left = offering.terms.hard_cap_shares - offering.totals.subscribed_shares
+    if await can_plan(request, invests=True):
+        await simulated_plan(request, subscribe, cluster_id, count)
+    elif count > left:
+        text = f"The offering has only {counted(left, 'share')} left."
+        raise TransactionRefused(text, value=count, limit=left)
     price_usd6 = offering.terms.price_usd6
     cost_usd6 = count * price_usd6
     return wallet_answer(

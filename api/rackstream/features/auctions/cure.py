@@ -13,7 +13,7 @@ from rackstream.chain.plan import Plan, Summary
 from rackstream.chain.platform import Platform
 from rackstream.domain.terms import Risk, grave_risk, ordinary_risk
 from rackstream.features.auctions.messages import describe_waiting
-from rackstream.features.auctions.plans import ending
+from rackstream.features.auctions.plans import describe_expiry, ending
 from rackstream.features.auctions.reader import AuctionReader, Sale, Stage
 from rackstream.features.auctions.waiting import Waiting, cure_usd6
 from rackstream.features.loans.plans.lending import repay
@@ -91,7 +91,7 @@ def _still_in_default(rank: int, usd6: int) -> str:
 
 
 def _ending_auction(payment: Plan, sale: Sale, *, is_batch: bool) -> Plan:
-    expiry = sale.auction.step("expire", text="End the auction.")
+    expiry = sale.auction.step("expire", text=describe_expiry(sale.cluster_id))
     if is_batch:
         return replace(payment, steps=[*payment.steps, expiry])
     return replace(payment, later=[expiry.text])
@@ -123,7 +123,7 @@ def _moving(cluster_id: int, waiting: Waiting, rest_usd6: int, *, is_forced: boo
         )
     later = [f"Pay the rest, about {dollars(rest_usd6)}, if you agree."] if rest_usd6 else []
     if is_forced:
-        later.append("End the auction.")
+        later.append(describe_expiry(cluster_id))
     facts = [("This step costs you", "only the network fee")]
     summary = Summary("Distribute", "the pending funds of", waiting.moved_usd6, facts, cluster_id)
     return Plan(waiting.steps, terms, later=later, summary=summary)

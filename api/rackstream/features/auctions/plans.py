@@ -197,6 +197,10 @@ async def pause(platform: Platform) -> str | None:
     return reason if await platform.now() < until else None
 
 
+def describe_expiry(cluster_id: int) -> str:
+    return f"End the auction of cluster {cluster_id} without a sale."
+
+
 def ending(sale: Sale, now: int) -> Step | None:
     """Return the step that makes the last call of the running auction, closes it or expires it.
     None if none of them is possible yet."""
@@ -210,7 +214,7 @@ def ending(sale: Sale, now: int) -> Step | None:
         text = f"Sell {name} to {lot.bidder} for {price(lot.bid_usd6)}."
         return sale.auction.step("close", text=text, skip_on="Auction_NotRunning")
     if stage.ends_unsold:
-        text = f"End the auction of {name} without a sale."
+        text = describe_expiry(sale.cluster_id)
         return sale.auction.step("expire", text=text, skip_on="Auction_NotRunning")
     return None
 

@@ -18,13 +18,23 @@ from rackstream.features.leases import plans
 from rackstream.features.leases.keys import ending_together
 from rackstream.features.leases.messages import LeaseRefused, hour_text
 from rackstream.formatting import counted, price
-from rackstream.types import Address
+from rackstream.types import Address, Epoch
 
 
 def last_renewal(book: LeaseBook, lease_id: int) -> GpuLease:
     """Return the last lease of the stay that this lease belongs to."""
     lease = book.lease(lease_id)
     return stay_from(lease, GpuCalendar(book.leases_in(lease.cluster_id)).renewals)[-1]
+
+
+def stranded_renewal(book: LeaseBook, lease: GpuLease) -> GpuLease | None:
+    """Return the lease that would have continued this one, had it not been ended early."""
+    if lease.early_end is None:
+        return None
+    paid_hours = lease.paid_usd6 // (lease.gpus * lease.price_usd6_per_gpu_hour)
+    as_rented = replace(lease, until_epoch=Epoch(lease.from_epoch + paid_hours))
+    others = (each for each in book.leases_in(lease.cluster_id) if each.lease_id != lease.lease_id)
+    return GpuCalendar([as_rented, *others]).renewals.get(lease.lease_id)
 
 
 def renewal_offers(

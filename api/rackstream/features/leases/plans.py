@@ -13,6 +13,7 @@ from rackstream.chain.plan import NEXT_BLOCK, SENDING_SECONDS, OutOfDate, Plan, 
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import ClusterStatus
 from rackstream.domain.leases.calendar import GpuCalendar
+from rackstream.domain.leases.gpu_lease import GpuLease
 from rackstream.domain.leases.lease_statement import leases_domain
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.domain.terms import grave_risk
@@ -268,11 +269,13 @@ async def plan_end(platform: Platform, sender: Address, lease_id: int) -> Plan:
     until = max((last_epoch or epoch) + 1, lease.from_epoch)
     rest = lease.rent_from_usd6(until)
     refund = rest if last_epoch else lease.end_refund_down_usd6(until)
-    term = (
+    text = f"End lease {lease_id} at {hour_text(until)}, for a refund of {price(refund)}."
+    step = platform.get(Leases).step("end", lease_id, text=text)
+    terms = [
         f"Ending at {hour_text(until)} refunds {price(refund)}; the fee is {price(rest - refund)}."
-    )
-    step = platform.get(Leases).step("end", lease_id, text=f"End lease {lease_id}.")
-    terms = [term]
+    ]
+    if not last_epoch:
+        terms.append(_describe_next_hour(lease, until))
     calendar = GpuCalendar(book.leases_in(lease.cluster_id))
     if refund < rest:
         terms += explain_waiver(calendar.leases, lease, epoch)
@@ -289,7 +292,21 @@ async def plan_end(platform: Platform, sender: Address, lease_id: int) -> Plan:
                 f" lease first: `rackstream lease transfer {lease_id} --to WALLET`."
             )
         )
-    return Plan.of(step, terms=terms)
+
+    async def recheck() -> None:
+        if not last_epoch and epoch_at(await platform.now()) >= until:
+            raise OutOfDate("a new hour has begun, which lowers the refund")
+
+    return Plan.of(step, terms=terms, recheck=recheck)
+
+
+def _describe_next_hour(lease: GpuLease, until: int) -> str:
+    """Say what ending a lease refunds once the hour `until` has begun."""
+    turn = f"If the network confirms this at {hour_text(until)} or later"
+    if until + 1 >= lease.until_epoch:
+        return f"{turn}, it is too late: nothing is refunded."
+    refund_usd6 = lease.end_refund_down_usd6(until + 1)
+    return f"{turn}, you also pay for that hour, and the refund falls to {price(refund_usd6)}."
 
 
 async def plan_settlement(

@@ -18,7 +18,12 @@ from rackstream.domain.telemetry.epochs import epoch_start
 from rackstream.features.clusters.reader.blocks import ChainReader
 from rackstream.features.clusters.reader.figures import cluster_page
 from rackstream.features.leases import keys, plans
-from rackstream.features.leases.extension import last_renewal, plan_extension, renewal_offers
+from rackstream.features.leases.extension import (
+    last_renewal,
+    plan_extension,
+    renewal_offers,
+    stranded_renewal,
+)
 from rackstream.features.leases.reader.availability import free_part, read_calendar
 from rackstream.features.leases.reader.cache import LeaseCache
 from rackstream.features.leases.reader.price_index import full_model_name, gpu_prices
@@ -71,6 +76,7 @@ async def lease_page(request: Request, lease_id: str) -> Response:
         curtailments=await cache.curtailments(reading.block, lease),
         ssh_key=lease.valid_key,
         last=last_renewal(book, lease.lease_id),
+        stranded=stranded_renewal(book, lease),
         renewal_offer=next(renewal_offers(book, lease, reading.block.time), None),
     )
 

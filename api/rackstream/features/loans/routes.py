@@ -34,12 +34,19 @@ from rackstream.features.loans.reader.loans import LoansReading
 from rackstream.features.loans.reader.vehicles import find_call, spare_of
 from rackstream.features.loans.schemas import LoansAnswer, loans_answer
 from rackstream.features.offerings.contract import Vehicle
-from rackstream.formatting import cents
+from rackstream.formatting import cents, price
 from rackstream.kit.web.api import ClusterIdPath
 from rackstream.kit.web.fields import parse_dollars, parse_rate, parse_whole
 from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import parse_id, since_block, site_of
-from rackstream.kit.web.wallet import parse_clusters, simulated_step, typed, wallet_answer
+from rackstream.kit.web.wallet import (
+    can_plan,
+    parse_clusters,
+    simulated_plan,
+    simulated_step,
+    typed,
+    wallet_answer,
+)
 from rackstream.types import DAY_SECONDS, Address, ClusterId
 
 _ANSWERS: Final = {
@@ -164,16 +171,24 @@ async def get_lend(request: Request, clusters: str, dollars: str, rank: str = "1
 async def get_loan_quote(
     request: Request, clusters: str, dollars: str, rank: str = "1"
 ) -> Response:
-    """Return what a loan would bring while the user types."""
+    """Return what a loan would bring while the user types, unless its review would refuse it."""
     site = site_of(request)
     with typed():
         usd6 = parse_dollars(dollars, "The amount")
         number = parse_whole(rank, "The loan")
-    reading = await site.get(ChainReader).latest()
-    found = await site.get(LoanCache).loans(reading, parse_clusters(clusters)[0])
+    cluster_id = parse_clusters(clusters)[0]
+    is_planned = await can_plan(request, invests=True)
+    if is_planned:
+        await simulated_plan(request, fund, cluster_id, number, usd6)
+    reading = await site.get(ChainReader).since(since_block(request))
+    found = await site.get(LoanCache).loans(reading, cluster_id)
     loan = dict(enumerate(found.loans if found else (), start=1)).get(number)
     if loan is None or not loan.lendable_usd6:
         raise TransactionRefused("This loan is not accepting deposits now.", value=rank)
+    if usd6 > loan.lendable_usd6 and not is_planned:
+        text = f"At most {price(loan.lendable_usd6)} can be lent now."
+        raise TransactionRefused(text, value=usd6, limit=loan.lendable_usd6)
+    # A refinancing takes only the old debt.
     usd6 = min(usd6, loan.lendable_usd6)
     back = cents(back_usd6(loan, usd6))
     return wallet_answer(text=f"For {cents(usd6)}, you get about {back} if it is repaid.")

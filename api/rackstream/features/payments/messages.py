@@ -106,7 +106,8 @@ def describe_outcome(event: DecodedEvent) -> str:
             return f"You {verb} {amount}. Your balance is {balance}."
         case "WithdrawalRequested" if fields["requestedUsd6"]:
             amount = price(fields["requestedUsd6"])
-            return f"You can withdraw {amount} on this page from {utc(fields['withdrawableAt'])}."
+            start = utc(fields["withdrawableAt"])
+            return f"You can withdraw {amount} on this page for one day, from {start}."
         case "WithdrawalRequested":
             return "Your withdrawal is cancelled."
         case "SessionAuthorised":

@@ -119,6 +119,11 @@ async def get_request_withdrawal(request: Request, dollars: str) -> Response:
     return await simulated_step(request, plans.request_withdrawal, usd6)
 
 
+@routes.order("/cancel-withdrawal", "Cancel your withdrawal")
+async def get_cancel_withdrawal(request: Request) -> Response:
+    return await simulated_step(request, plans.request_withdrawal, 0)
+
+
 @routes.order("/withdraw-balance", "Withdraw from your balance")
 async def get_withdraw_balance(request: Request) -> Response:
     return await simulated_step(request, plans.withdraw)

@@ -127,8 +127,14 @@ def site_of(request: Request) -> Site:
 
 
 def since_block(request: Request) -> int:
-    """Parse the query parameter `since`: the block of the visitor's last transaction, or 0."""
-    text = request.query_params.get("since", "")
+    """Return the block of the visitor's last transaction, or 0. The browser keeps it in the cookie
+    `since`, so that every page shows the transaction. A link can name it in the query too."""
+    sources = request.query_params, request.cookies
+    return max(parse_block(source.get("since", "")) for source in sources)
+
+
+def parse_block(text: str) -> int:
+    """Parse a block's number. Anything else counts as 0."""
     return int(text) if text.isascii() and text.isdecimal() and len(text) <= 20 else 0
 
 

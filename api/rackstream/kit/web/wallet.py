@@ -6,6 +6,7 @@ page can explain a failure before the wallet opens.
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Awaitable, Callable, Coroutine, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import replace
@@ -16,6 +17,7 @@ from fastapi import Request, Response
 from fastapi.responses import JSONResponse
 from fastapi.routing import APIRoute
 
+from rackstream.chain.contracts import ZERO_ADDRESS
 from rackstream.chain.explain import explain
 from rackstream.chain.networks import coin_of, network_name
 from rackstream.chain.plan import Plan, Step
@@ -37,7 +39,7 @@ from rackstream.errors import (
     Unavailable,
     UnknownCluster,
 )
-from rackstream.formatting import coins
+from rackstream.formatting import CENT, coins
 from rackstream.kit.review import Review
 from rackstream.kit.web.admissions import AdmissionsClient
 from rackstream.kit.web.site import Site, site_of
@@ -85,6 +87,9 @@ async def next_step(request: Request, plan: Plan, **fields: str) -> Response:
     If the response has `hasMore`, the script sends the transaction and then asks again, adding the
     response's `fields` to the query. `EVENTS` in `web/outcomes.py` must list the function called.
 
+    The script asks for a new review if the figures in a step's text change (`static/consent.js`).
+    So that text must have the amounts that the step moves, and no estimates.
+
     The query parameter `signer` names the account that pays for gas. The parameter `batch` asks for
     all steps at once (EIP-5792). `batch=sponsored` also asks for a paymaster to pay the gas.
     """
@@ -114,6 +119,8 @@ async def next_step(request: Request, plan: Plan, **fields: str) -> Response:
         action="\n".join(call.text for call in sent),
         review=site.render("review.html", review=review, plan=plan, name=await _name(site, plan)),
         risks=review.risks,
+        stepTexts=[each.text for each in plan.steps if not each.is_approval],
+        laterTexts=plan.later,
         isApproval=sent[-1].is_approval,
         hasMore=sent[-1].is_approval or bool(plan.later or fields),
         fields=fields,
@@ -208,13 +215,36 @@ def _listed(line: str) -> str:
 
 
 async def simulated_step(request: Request, planner: _Planner, *arguments: object) -> Response:
+    """Respond with the first step of `simulated_plan`."""
+    return await next_step(request, await simulated_plan(request, planner, *arguments))
+
+
+async def simulated_plan(request: Request, planner: _Planner, *arguments: object) -> Plan:
     """Call `planner(platform, account, *arguments)`, where the account comes from the URL's path.
-    Simulate all steps of the resulting plan, and respond with the first."""
+    Simulate all steps of the resulting plan."""
     platform = site_of(request).platform
     account = parse_address(request.path_params["address"], "address")
     plan = await planner(platform, account, *arguments)
     await simulate(platform, plan.steps, account)
-    return await next_step(request, plan)
+    return plan
+
+
+async def can_plan(request: Request, *, invests: bool) -> bool:
+    """Whether a ticket's order can be planned for the account in the URL's path, to quote it.
+
+    The zero address stands for a visitor without a wallet. An investor without admission or dollars
+    is led to the checklist, and reviews the order afterwards.
+    """
+    account = parse_address(request.path_params["address"], "address")
+    if account == ZERO_ADDRESS:
+        return False
+    if not invests:
+        return True
+    platform = site_of(request).platform
+    is_admitted, usd6 = await asyncio.gather(
+        platform.identity.can_receive(account), platform.stablecoin.balance_of(account)
+    )
+    return is_admitted and usd6 >= CENT
 
 
 def wallet_answer(**content: object) -> Response:

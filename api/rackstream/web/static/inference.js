@@ -9,8 +9,20 @@
   const NEW_KEY_PAUSES_MS = [500, 1_000, 2_000, 4_000];
   const UNPAID = [401, 402];
 
+  /** The chain knows a key only by its address. Its name stays in this browser. */
+  const nameOfKey = (key, name) => stored(`key-name:${key.toLowerCase()}`, name);
+  const showKeyNames = () => {
+    for (const part of document.querySelectorAll('[data-key]')) part.textContent = nameOfKey(part.dataset.key) ?? 'No name in this browser';
+  };
+  document.addEventListener('renewed', showKeyNames);
+  showKeyNames();
+
+  document.addEventListener('click', ({ target }) => {
+    if (target.matches('[data-balance]')) target.form.elements.dollars.value = Number(target.dataset.balance) / 1e6;
+  });
+
   /** A job that authorises a new API key; `use` has the hooks that get its secret. */
-  const withNewKey = (kind, fields, use) => {
+  const withNewKey = (kind, { name, ...fields }, use) => {
     let secret;
     return {
       kind,
@@ -18,6 +30,7 @@
       async prepare(account) {
         const created = await ask(`/portfolio/${account}/new-key`, {});
         secret = created.apiKey;
+        nameOfKey(created.key, name.trim() || `API key ending in ${secret.slice(-4)}`);
         return { key: created.key };
       },
       onSent: () => use.onSent?.(secret),
@@ -162,13 +175,14 @@
     };
 
     const send = (secret, pauses) => converse(secret, pauses).catch((error) => refuse(place, error));
-    const openChat = () => begin(form, withNewKey('open-chat', {}, {
+    const openChat = () => begin(form, withNewKey('open-chat', { name: 'Chat in this browser' }, {
       onDone: (secret, account) => send(stored(keyName(account), secret), NEW_KEY_PAUSES_MS),
     }));
 
     form.addEventListener('submit', (event) => {
       event.preventDefault();
-      if (isBusy(form)) return;
+      question.value = question.value.trim();
+      if (isBusy(form) || !form.reportValidity()) return;
       const secret = address() && stored(keyName(address()));
       if (secret) send(secret);
       else openChat();

@@ -3,6 +3,9 @@
 /* Everything is readable without this script. It moves amounts, renews the page's figures and switches the theme. */
 const TICK_MS = 100;
 const RENEW_MS = 30_000, RETRY_MS = 2_000;
+const UNFINAL_SECONDS = 3_600;
+/** Attributes that only the reader or the wallet sets. */
+const READERS_ATTRIBUTES = ['open', 'aria-disabled'];
 const root = document.documentElement;
 const remembered = (value) => {
   try {
@@ -32,15 +35,21 @@ const growing = (element) => {
   }, units);
 };
 
+/** Makes all pages show the block of the reader's transaction, although it is not final yet (`since_block` on the server). */
+const rememberBlock = (block) => {
+  const known = Number(document.cookie.match(/(?:^|; )since=(\d+)/)?.[1] ?? 0);
+  document.cookie = `since=${Math.max(block, known)}; Max-Age=${UNFINAL_SECONDS}; Path=/; SameSite=Lax`;
+};
+
 /** Make `old` like `fresh`. Equal nodes stay, and so do focus and open details. An element with a state shows what
-    the reader's wallet does: it is left alone, wherever its siblings come and go. Another id is another thing, such as
-    the row of another cluster, whose buttons must not stay. */
+    the reader's wallet does: it stays, wherever its siblings come and go, and only its orders are renewed. Another id is
+    another thing, such as the row of another cluster, whose buttons must not stay. */
 const renew = (old, fresh) => {
   if (old.nodeName !== fresh.nodeName || old.id !== fresh.id) old.replaceWith(fresh);
   else if (old.nodeType !== Node.ELEMENT_NODE) {
     if (old.data !== fresh.data) old.data = fresh.data;
   } else {
-    for (const { name } of [...old.attributes]) if (name !== 'open' && !fresh.hasAttribute(name)) old.removeAttribute(name);
+    for (const { name } of [...old.attributes]) if (!READERS_ATTRIBUTES.includes(name) && !fresh.hasAttribute(name)) old.removeAttribute(name);
     for (const { name, value } of fresh.attributes) if (old.getAttribute(name) !== value) old.setAttribute(name, value);
     const before = [...old.childNodes], after = [...fresh.childNodes];
     const kept = before.findIndex((node) => node.dataset?.state);
@@ -48,6 +57,7 @@ const renew = (old, fresh) => {
     if (place < 0) renewAll(old, before, after, null);
     else {
       renewAll(old, before.slice(0, kept), after.slice(0, place), before[kept]);
+      renewOrders(before[kept], after[place]);
       renewAll(old, before.slice(kept + 1), after.slice(place + 1), null);
     }
   }
@@ -55,6 +65,12 @@ const renew = (old, fresh) => {
 const renewAll = (parent, before, after, end) => {
   after.forEach((node, i) => { if (before[i]) renew(before[i], node); else parent.insertBefore(node, end); });
   for (const node of before.slice(after.length)) node.remove();
+};
+
+/** Gives a used place the forms and buttons that work now. Its status line stays. */
+const renewOrders = (old, fresh) => {
+  const ordersOf = (place) => [...place.querySelectorAll(':scope > :is([data-sign], :has([data-sign]))')];
+  renewAll(old, ordersOf(old), ordersOf(fresh), old.querySelector(':scope > .note'));
 };
 
 const shownOutcomes = () => [...document.querySelectorAll('main [data-state="done"] [role="status"]')]
@@ -121,11 +137,6 @@ document.addEventListener('DOMContentLoaded', () => {
       for (const part of document.querySelectorAll('.incomplete, main, footer')) {
         renew(part, page.querySelector(part.matches('.incomplete') ? '.incomplete' : part.localName));
       }
-      // Parts of a used form that show figures, and so are not left alone.
-      for (const part of document.querySelectorAll('[data-state] [data-current]')) {
-        const fresh = page.getElementById(part.id);
-        if (fresh) renew(part, fresh);
-      }
       // An order can remove the part of the page that reports it, as a claim of the last dollar does.
       const lost = outcomes.find((text) => !shownOutcomes().includes(text));
       if (lost || block) document.querySelector('.last-outcome').textContent = lost ?? '';
@@ -142,6 +153,8 @@ document.addEventListener('DOMContentLoaded', () => {
     }
   };
   setInterval(() => { if (!document.hidden && getSelection().isCollapsed) renewFigures(); }, RENEW_MS);
+  // Going back can restore a page from before an order.
+  addEventListener('pageshow', ({ persisted }) => { if (persisted) renewFigures(); });
 
   // The server is still reading what this page lacks, or newer figures.
   const retry = (wait) => setTimeout(async () => {

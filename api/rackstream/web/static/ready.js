@@ -15,7 +15,9 @@
 
   // The provider's check returns to this page without the query.
   const { page, kind, clusters, ...fields } = Object.fromEntries(new URLSearchParams(location.search));
-  if (/^\/\w/.test(page ?? '')) stored('order', { page, kind, clusters, fields });
+  // Going back to this page must not revive an order that was sent since.
+  const isNewVisit = performance.getEntriesByType('navigation')[0]?.type === 'navigate';
+  if (isNewVisit && /^\/\w/.test(page ?? '')) stored('order', { page, kind, clusters, fields });
 
   let terms = { admitAll: isLocal, faucetUsd6: '0', givesGas: isLocal }, newest = 0;
 
@@ -93,7 +95,8 @@
     }
     for (const link of document.querySelectorAll('[data-app]')) link.href = APPS[link.dataset.app](location.href);
     if (when.check) document.querySelector('[data-check]').href = when.check;
-    if (order) Object.assign(document.querySelector('[data-continue]'), { href: order.page, textContent: 'Review my order' });
+    const next = order ? { href: order.page, textContent: 'Review my order' } : { href: '/', textContent: 'See the clusters' };
+    Object.assign(document.querySelector('[data-continue]'), next);
   };
 
   /** Without an answer, the list stays as it is until the next poll. */

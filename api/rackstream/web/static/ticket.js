@@ -10,7 +10,7 @@
   /** The server's answers, as text: { dollars, isAdmitted, shares, position, part, payout }. */
   let own = {};
 
-  /** Each form's last quote: { text, cost, prospects }. */
+  /** Each form's last quote: { text, cost, prospects }, or the refusal { text, lacksDollars }. */
   const quotes = new WeakMap();
 
   /** The server's picture of who gets paid, without the wallet's part. */
@@ -19,13 +19,13 @@
 
   /** Reads a balance as the server writes it. */
   const numberOf = (text) => Number(text.replace(/[$,]/g, ''));
-  const query = (clusters, fields) => new URLSearchParams({ clusters, ...fields, since: new URLSearchParams(location.search).get('since') ?? '' });
+  const query = (clusters, fields) => new URLSearchParams({ clusters, ...fields });
 
   /** Ticks off what the wallet has. While it lacks something, the form's button gets it ready, and then goes on. */
   const showReadiness = (list) => {
-    const form = list.closest('form'), label = form.querySelector('[data-label]'), { cost = '$0.01' } = quotes.get(form) ?? {};
+    const form = list.closest('form'), label = form.querySelector('[data-label]'), { cost = '$0.01', lacksDollars } = quotes.get(form) ?? {};
     const isKnown = Boolean(address() && own.dollars);
-    const has = { wallet: address(), admission: isKnown && own.isAdmitted, dollars: isKnown && numberOf(own.dollars) >= numberOf(cost) };
+    const has = { wallet: address(), admission: isKnown && own.isAdmitted, dollars: isKnown && !lacksDollars && numberOf(own.dollars) >= numberOf(cost) };
     for (const item of list.children) {
       const isDone = Boolean(has[item.dataset.need]);
       item.classList.toggle('done', isDone);
@@ -69,17 +69,22 @@
 
   /** Only the server reads what was typed. */
   const showTotal = async (form) => {
-    const fields = fieldsOf(form), output = form.querySelector('output');
+    const account = address(), fields = fieldsOf(form), output = form.querySelector('output');
     if (!output) return;
     const typed = form.querySelector('.field input').value;
-    const isCurrent = () => JSON.stringify(fieldsOf(form)) === JSON.stringify(fields);
+    const isCurrent = () => account === address() && JSON.stringify(fieldsOf(form)) === JSON.stringify(fields);
     await wallet.pause(TYPING_MS);
     if (!isCurrent()) return;
-    const path = `/portfolio/${address() ?? NOBODY}/${output.dataset.quote ?? 'quote'}?${query(form.dataset.clusters, fields)}`;
-    const quote = typed ? await ask(path).catch((error) => ({ text: wordsOf(error) })) : {};
+    const path = `/portfolio/${account ?? NOBODY}/${output.dataset.quote ?? 'quote'}?${query(form.dataset.clusters, fields)}`;
+    const quote = typed ? await ask(path).catch((error) => ({ text: wordsOf(error), lacksDollars: error.lacksDollars })) : {};
     if (!isCurrent()) return;
     quotes.set(form, quote);
     showQuote(form);
+  };
+
+  const refresh = () => {
+    readOwn();
+    document.querySelectorAll('.ticket form').forEach(showTotal);
   };
 
   /** Puts a receipt in the form's place. The place's status line says what was done, and links the transaction. */
@@ -103,7 +108,8 @@
     place.querySelector('.note').after(prospects);
     place.append(again);
     receipt.firstChild.focus();
-    for (const field of form.querySelectorAll('.field input')) field.value = '';
+    for (const box of form.querySelectorAll('[type="checkbox"]')) box.checked = false;
+    for (const options of form.querySelectorAll('details')) options.open = false;
     quotes.delete(form);
     showQuote(form);
   };
@@ -127,18 +133,13 @@
     if (/^(all|max)$/i.test(target.value) && target === target.form.querySelector('.field:has(+ .balance) input')) fillMax(target.form);
     showTotal(target.form);
   });
-  document.addEventListener('account', readOwn);
-  document.addEventListener('ordered', ({ target }) => {
-    if (target.closest('.ticket .claim')) showReceipt(target);
-    else if (target.closest('.ticket')) target.reset();
-  });
+  document.addEventListener('account', refresh);
+  document.addEventListener('ordered', ({ target }) => { if (target.closest('.ticket .claim')) showReceipt(target); });
   document.addEventListener('renewing', () => { if (payoutBox()) payoutBox().innerHTML = plainPayout; });
   document.addEventListener('renewed', () => {
     plainPayout = payoutBox()?.innerHTML;
     showOwn();
-    readOwn();
-    document.querySelectorAll('.ticket form').forEach(showTotal);
+    refresh();
   });
-  readOwn();
-  document.querySelectorAll('.ticket form').forEach(showTotal);
+  refresh();
 }

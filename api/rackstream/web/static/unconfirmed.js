@@ -10,9 +10,11 @@ const unconfirmed = (() => {
   const forget = (order) => wallet.stored(keyOf(order), null);
 
   /** Asks the server once what the chain says of a step. Without an outcome, `since` is where the search goes on. */
-  const lookUp = (owner, { step, hash, watch: { since, sender, nonce } }) => {
+  const lookUp = async (owner, { step, hash, watch: { since, sender, nonce } }) => {
     const { to, data } = step.calls?.at(-1) ?? step;
-    return wallet.ask(`/portfolio/${owner}/transaction/${hash}?${new URLSearchParams({ to, data, since, sender, nonce })}`);
+    const outcome = await wallet.ask(`/portfolio/${owner}/transaction/${hash}?${new URLSearchParams({ to, data, since, sender, nonce })}`);
+    if (outcome.block) rememberBlock(outcome.block);
+    return outcome;
   };
 
   /** Halts if an earlier step of this order was mined unseen, or may still be. */

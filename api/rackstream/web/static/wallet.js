@@ -327,8 +327,9 @@ const wallet = (() => {
   const fieldsOf = (form) => Object.fromEntries(new FormData(form));
 
   /** Shows the server's review (review.html) in front of the page; says whether the visitor agrees. */
-  const isAgreed = (html) => new Promise((answer) => {
+  const isAgreed = (html, { isChanged }) => new Promise((answer) => {
     const dialog = element('dialog', { className: 'review', innerHTML: html });
+    if (isChanged) dialog.querySelector('h2').after(element('p', { className: 'notice', textContent: 'This order has changed since you confirmed it. Check it again.' }));
     dialog.setAttribute('aria-labelledby', 'review-title');
     dialog.addEventListener('close', () => {
       dialog.remove();
@@ -347,7 +348,7 @@ const wallet = (() => {
       `form` is where the fields came from. `resumed` is the step that was under way before a reload. */
   const start = async (place, job) => {
     const attempt = {};
-    let owner = pageOwner, { earlier } = job, provider, isTestAccount, minedIn;
+    let owner = pageOwner, { earlier } = job, provider, isTestAccount, minedIn, hasApproved;
     attempts.set(place, attempt);
     const isShown = () => attempts.get(place) === attempt;
     const again = (changes) => () => start(place, { ...job, ...changes });
@@ -357,8 +358,13 @@ const wallet = (() => {
     const say = (state, text, more = []) => {
       if (isShown()) show(place, state, joined(earlier, text), [...more, ...(job.links ?? []).map(buttonOf)]);
     };
+    /** What the chain has of an order that the visitor stops. */
+    const sentSoFar = () => {
+      if (earlier) return 'Nothing more was sent.';
+      return hasApproved ? 'Only the approval was sent, which moves no money.' : 'Nothing was sent.';
+    };
     const end = (error) => {
-      const text = earlier && codeOf(error) === DECLINED ? 'You declined the next step in your wallet, so it was not sent.' : wordsOf(error);
+      const text = codeOf(error) === DECLINED ? `You declined in your wallet. ${sentSoFar()}` : wordsOf(error);
       say(stateOf(error), text, (error?.choices ?? []).map(buttonOf));
     };
 
@@ -432,9 +438,10 @@ const wallet = (() => {
     };
 
     /** A wallet shows only a call's data, so the page shows the terms and asks. Risks must be accepted. */
-    const review = async (step) => {
+    const review = async (step, consent) => {
       say('confirming', '');
-      if (!await isAgreed(step.review)) throw new Halt(earlier ? 'Nothing more was sent.' : 'Nothing was sent.');
+      if (!await isAgreed(step.review, { isChanged: consent.isGiven })) throw new Halt(sentSoFar());
+      consent.accept(step);
       say('asking', 'One moment.');
     };
 
@@ -516,6 +523,9 @@ const wallet = (() => {
       return step;
     };
 
+    /** Plans a step once more, to compare it. Without a signer, the server leaves out the network fee. */
+    const replan = (from, query) => nextStep(from, new URLSearchParams([...query].filter(([name]) => name !== 'signer')));
+
     /** Signs step after step; returns the last one's outcome. */
     const signSteps = async (from) => {
       // A second claim or refund does no harm.
@@ -523,7 +533,7 @@ const wallet = (() => {
       const guard = () => isGuarded && unconfirmed.check(order(), again, job.isRepeatAccepted);
       await guard();
       const query = new URLSearchParams({ clusters: job.clusters ?? '', ...job.fields, ...await job.prepare?.(owner) });
-      const seen = new Set();
+      const consent = newConsent({ collects: Boolean(FOR_OTHERS[job.kind]) });
       if (!isTestAccount) {
         query.set('signer', from);
         query.set('batch', job.batch ?? await batches.mode(provider, from));
@@ -536,12 +546,15 @@ const wallet = (() => {
         if (step.missingFee && !job.paysElsewhere && !await batches.paysElsewhere(provider, from)) {
           throw new Halt(step.missingFee, ['Get ready', checklistOf(job)], ['My wallet pays it another way', again({ paysElsewhere: true })]);
         }
-        // The first review covers the later steps, unless they bring a new warning.
-        if ((!last && !job.earlier) || !step.risks.every((risk) => seen.has(risk))) await review(step);
-        for (const risk of step.risks) seen.add(risk);
+        // The review of an order has announced the job that follows it, but not that job's risks.
+        if (job.earlier && !consent.isGiven) consent.accept({ ...step, risks: [] });
+        const needsReview = !consent.isGiven || !consent.covers(step);
+        if (needsReview) await review(step, consent);
         const newest = await ask(`/portfolio/${from}/newest-block`);
         // During the review or the approval, the earlier order may have been mined, or the network changed.
         await guard();
+        // A review can stay open for long. If the order has changed meanwhile, the next round asks again.
+        if (needsReview && !consent.covers(await replan(from, query))) continue;
         await checkNetwork();
         say('signing', isTestAccount ? 'Signing.' : `${step.action}\n${step.paymaster ? 'The platform pays the network fee. ' : ''}Check this in your wallet and sign. Nothing is sent before you do.`);
         const isBatch = step.paymaster || step.calls.length > 1;
@@ -569,7 +582,8 @@ const wallet = (() => {
         outcome = await follow(step, hash, watch);
         for (const [name, value] of Object.entries(step.fields)) query.set(name, value);
         if (!step.hasMore || !outcome.hasSucceeded) return outcome;
-        if (!step.isApproval) {
+        if (step.isApproval) hasApproved = true;
+        else {
           earlier = joined(earlier, outcome.text);
           minedIn = outcome.block;
         }
@@ -586,7 +600,12 @@ const wallet = (() => {
     const finish = async (outcome, text, links) => {
       underWay(null);
       say(outcome.hasSucceeded ? 'done' : 'failed', outcome.hasSucceeded ? text : `The transaction failed, and nothing was paid. ${outcome.text}`, [...named(outcome.hash), ...links.map(buttonOf)]);
-      if (outcome.hasSucceeded) job.form?.dispatchEvent(new Event('ordered', { bubbles: true }));
+      if (outcome.hasSucceeded) {
+        // Neither the form nor the checklist offers a completed order again.
+        if (stored('order')?.kind === job.kind) stored('order', null);
+        job.form?.reset();
+        job.form?.dispatchEvent(new Event('ordered', { bubbles: true }));
+      }
       showAccount();
       await Promise.all([outcome.hasSucceeded && job.onDone?.(owner), renewFigures(outcome.block)]);
       keepOutcome();
@@ -644,7 +663,7 @@ const wallet = (() => {
       if (links.length && job.fields.key) {
         if (!isTestAccount) await catchUp(outcome.block);
         const fields = { lease: outcome.lease, key: job.fields.key, renews: job.fields.lease ?? '', new: 'yes' };
-        await start(place, { kind: 'lease-key', fields, earlier: outcome.text, links });
+        await start(place, { kind: 'lease-key', form: job.form, fields, earlier: outcome.text, links });
         return;
       }
       await finish(outcome, outcome.text, [...links, ...outcome.hasSucceeded ? nextLinks() : []]);

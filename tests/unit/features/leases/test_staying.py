@@ -6,6 +6,7 @@ from unittest.mock import patch
 
 import pytest
 
+from rackstream.chain.plan import OutOfDate
 from rackstream.domain.telemetry.epochs import epoch_start
 from rackstream.features.leases import plans
 from rackstream.features.leases.messages import hour_text
@@ -61,6 +62,29 @@ def test_end__without_gpus__says_when_the_fee_is_waived(terminal, contract, leas
     travel_to_epoch(lease.from_epoch + 2)
     waived_at = hour_text(lease.from_epoch + contract.OUTAGE_HOURS())
     assert f"If the hours until {waived_at}" in terminal.run("lease end 1", customer).stderr
+
+
+def test_end__hour_turns_before_the_signature__is_out_of_date(record, lease, customer):
+    travel_to_epoch(lease.from_epoch)
+
+    async def end_late(platform):
+        plan = await plans.plan_end(platform, customer.address, 1)
+        await plan.recheck()
+        travel_to_epoch(lease.from_epoch + 1)
+        await platform.client.catch_up()
+        with pytest.raises(OutOfDate, match="a new hour has begun"):
+            await plan.recheck()
+
+    record.read(end_late)
+
+
+def test_end__last_hour_is_next__says_when_it_is_too_late(terminal, lease, customer):
+    last = lease.until_epoch - 1
+    travel_to_epoch(last - 1)
+
+    review = terminal.run("lease end 1", customer).stderr
+
+    assert f"at {hour_text(last)} or later, it is too late" in review
 
 
 def test_extend__one_of_two_equal_leases__keeps_its_key_gpus_and_host(
