@@ -24,7 +24,7 @@ from rackstream.features.clusters.governance import (
 )
 from rackstream.features.loans.messages.governance import EXCLUSIONS
 from rackstream.features.loans.plans import consents
-from rackstream.features.loans.plans.calls import VehicleCall
+from rackstream.features.loans.plans.calls import VehicleCall, require_appointable
 from rackstream.features.loans.reader.vehicles import pending_calls
 from rackstream.features.offerings.contract import Offering, OfferingState, Vehicle
 from rackstream.features.offerings.creation import find_created
@@ -321,6 +321,7 @@ def _governor_creation(platform: Platform, vehicle: Vehicle, cluster_id: int) ->
 
 def _call_of(seat: Seat, wanted: HoldersAnswer | TrusteeRequest) -> VehicleCall:
     if isinstance(wanted, TrusteeRequest):
+        require_appointable(wanted.trustee)
         return VehicleCall.to(seat.governor, "requestTrustee", wanted.trustee, wanted.document)
     call = wanted.call
     return VehicleCall.to(seat.vehicle, "consent", call.target, call.data, wanted.agrees)

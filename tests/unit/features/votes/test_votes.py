@@ -9,6 +9,7 @@ from ape import chain
 from rich.console import Console
 
 from rackstream.chain import roles
+from rackstream.chain.contracts import ZERO_ADDRESS
 from rackstream.console.investor_verbs import InvestorConsole
 from rackstream.features.loans.contract import Facility
 from rackstream.features.votes import plans
@@ -107,6 +108,13 @@ def _pass_and_execute_proposal(terminal, run_keeper, holder, options):
     terminal.ok(f"vote cast 1 {proposal} for", holder)
     days_later(7)
     assert run_keeper(VoteTasks)[0] == ["execute-proposal"]
+
+
+@pytest.mark.parametrize("role", ["operator", "sponsor", "replace-transfer-agent", "trustee"])
+def test_propose__zero_address_as_successor__is_refused(terminal, holder, role):
+    refusal = terminal.refused(f"vote propose 1 --{role} {ZERO_ADDRESS}", holder)
+
+    assert "the zero address cannot take over a role" in refusal
 
 
 def test_vote__officers_order_shares_away__holders_cancel_that_and_replace_the_agent(

@@ -100,7 +100,14 @@ async def describe(platform: Platform, vehicle: Vehicle, call: VehicleCall) -> l
     return [found.title, *(prefixed("  ", line) for line in (*details, *call.notes))]
 
 
+def require_appointable(account: Address) -> None:
+    """Refuse the zero address for a role. The contracts would do so only after the vote."""
+    if account == ZERO_ADDRESS:
+        raise Conflict("the zero address cannot take over a role", value=account)
+
+
 async def new_sponsor(platform: Platform, cluster_id: int, sponsor: Address) -> VehicleCall:
+    require_appointable(sponsor)
     return VehicleCall.to(await vehicle_of(platform, cluster_id), "changeSponsor", sponsor)
 
 
@@ -120,6 +127,7 @@ async def appointment(
     platform: Platform, cluster_id: int, account: Address, power: int
 ) -> VehicleCall:
     """Build the call that appoints an additional operator or transfer agent."""
+    require_appointable(account)
     role = roles.over(power, cluster_id)
     return VehicleCall.to(platform.authority, "grantRole", role, account, 0)
 
@@ -146,6 +154,7 @@ async def relation(platform: Platform, cluster_id: int, wallet: Address) -> Vehi
 
 async def new_transfer_agent(platform: Platform, cluster_id: int, agent: Address) -> VehicleCall:
     """Build the call that appoints `agent`, replacing the longest-serving transfer agent if any."""
+    require_appointable(agent)
     vehicle = await vehicle_of(platform, cluster_id)
     if await _release_of(platform, vehicle) in WITHOUT_SAFEGUARDS:
         raise Conflict(
