@@ -15,7 +15,7 @@ from dataclasses import dataclass, replace
 from datetime import date, datetime, timedelta
 from enum import StrEnum
 from typing import Final, Self
-from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
+from zoneinfo import ZoneInfo
 
 from rackstream.errors import InvalidInput, Malformed, OutOfRange
 from rackstream.features.portfolios.earnings import Source
@@ -24,6 +24,7 @@ from rackstream.features.portfolios.ledger import EntryKind, LedgerEntry
 from rackstream.features.portfolios.rates import DailyRates
 from rackstream.formatting import counted
 from rackstream.statement.cluster_months import Figures
+from rackstream.tables.zones import find_zone
 from rackstream.types import Address, ClusterId, Digest
 
 FIRST_YEAR = 2020
@@ -398,10 +399,9 @@ def _parse_day(field: str, text: str) -> date:
 
 def parse_zone(name: str) -> ZoneInfo:
     """Find the time zone that has this name, such as `Europe/Berlin`. Raises Malformed."""
-    try:
-        return ZoneInfo(name)
-    except (ZoneInfoNotFoundError, ValueError, OSError):
-        raise Malformed("zone", name, "a time zone such as Europe/Berlin or UTC") from None
+    if zone := find_zone(name):
+        return zone
+    raise Malformed("zone", name, "a time zone such as Europe/Berlin or UTC")
 
 
 def days_of(period: Period, share: Share, source: Source, totals: Sequence[int]) -> list[EarnedDay]:

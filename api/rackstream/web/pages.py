@@ -116,9 +116,7 @@ async def get_statement(
         raise HTTPException(HTTPStatus.NOT_FOUND)
     owner = parse_address(address, "address")
     try:
-        period = parse_period(
-            None if first or last else _parse_year(year), first, last, zone.strip()
-        )
+        period = parse_period(None if first or last else _parse_year(year), first, last, zone)
         rates = await rates_of(site, currency)
         statements = site.get(StatementService)
         if kind == "html":

@@ -153,6 +153,10 @@ def test_year__two_digits__is_refused():
         Year(26, BERLIN)
 
 
+def test_parse_zone__lower_case__finds_the_zone():
+    assert parse_zone(" europe/berlin").key == "Europe/Berlin"
+
+
 @pytest.mark.parametrize("name", ["Berlin", "../etc/passwd", ""])
 def test_parse_zone__no_iana_name__is_refused(name):
     with pytest.raises(Malformed):

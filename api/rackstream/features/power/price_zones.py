@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from contextlib import suppress
 from datetime import UTC, datetime, timedelta, timezone, tzinfo
 from typing import Final
-from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
+from zoneinfo import ZoneInfo
+
+from rackstream.tables.zones import find_zone
 
 _MARKETS: Final = (
     "Europe/London",
@@ -48,9 +49,8 @@ def zone_in(text: str, given: tzinfo | None) -> tzinfo | None:
     """Return the time zone that a text names, or None if that is unclear. If an abbreviation could
     mean several zones, the zone `given` is preferred."""
     places = _PLACE.findall(text)
-    if len(places) == 1:
-        with suppress(ZoneInfoNotFoundError, ValueError, OSError):
-            return ZoneInfo(places[0])
+    if len(places) == 1 and (named := find_zone(places[0])):
+        return named
     words = _words_in(text)
     zones = {zone: _abbreviations(zone) for zone in (given, *map(ZoneInfo, _MARKETS)) if zone}
     for zone, names in zones.items():
