@@ -29,6 +29,9 @@ from rackstream.types import Address
 
 _OFFER_ID: Final = re.compile(rf"(?:0x)?([0-9a-f]{{{ID_DIGITS},64}})")
 
+_MAX_NAMED_LIMIT: Final = 10**17
+"""A higher maximum is only the size of a contract's field, and means nothing to a user."""
+
 
 class Shortage(str):
     """An obstacle that more dollars in the buyer's wallet would remove."""
@@ -165,13 +168,16 @@ def require_ranges(
 ) -> None:
     """Raise `refusal` for a field out of range. A field is (name, value, min, max, format)."""
     for name, value, minimum, maximum, in_words in fields:
-        if not minimum <= value <= maximum:
-            raise refusal(
-                f"The {name} is {in_words(value)}. It must be between {in_words(minimum)} and"
-                f" {in_words(maximum)}.",
-                value=value,
-                limit=[minimum, maximum],
-            )
+        if minimum <= value <= maximum:
+            continue
+        if maximum <= _MAX_NAMED_LIMIT:
+            rule = f"It must be between {in_words(minimum)} and {in_words(maximum)}."
+        elif value < minimum:
+            rule = f"It must be at least {in_words(minimum)}."
+        else:
+            rule = "That is too large."
+        text = f"The {name} is {in_words(value)}. {rule}"
+        raise refusal(text, value=value, limit=[minimum, maximum])
 
 
 async def holding_bounds(
