@@ -93,6 +93,16 @@ def _short_title(decision: Decision) -> str:
     return decision.title
 
 
+def name_stage(course: Course) -> str:
+    """Name a decision's stage. One that ended without a change is named after the reason."""
+    proposal = course.proposal
+    if proposal and proposal.state is ProposalState.DEFEATED:
+        return "Rejected" if proposal.is_rejected else "No quorum"
+    if proposal and proposal.state is ProposalState.CANCELED:
+        return "Withdrawn"
+    return course.stage.replace("notice-", "notice ").capitalize()
+
+
 def describe_course(course: Course) -> str:
     """Say where a decision stands, and what has to happen next."""
     deadline = utc(course.deadline or 0)

@@ -46,6 +46,7 @@ routes: Final = Routes(
     {
         "course_title": messages.title_of,
         "course_state": messages.describe_course,
+        "stage_name": messages.name_stage,
         "timeline": timeline_of,
         "exclusion": EXCLUSIONS.__getitem__,
         "proposers_text": messages.proposers_text,

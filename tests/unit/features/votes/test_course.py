@@ -128,7 +128,7 @@ def test_course__nobody_acts__lapses_at_each_deadline(
 
 
 def test_course__requested_sale__asks_the_holders_until_they_reject_it(
-    terminal, notices, trustee, holder, relayer, customer
+    terminal, get, notices, trustee, holder, relayer, customer
 ):
     terminal.ok(f"consent wind-up 1 --payer {customer} --document s --price 250000", trustee)
     request = notices(holder)["request"]
@@ -143,6 +143,7 @@ def test_course__requested_sale__asks_the_holders_until_they_reject_it(
     days_later(7)
 
     assert terminal.json("vote list 1")["requests"] == []
+    assert '<span class="tag">Rejected</span>' in get("/cluster/1/votes")[0].text
 
 
 def test_course__change_with_a_start__waits_for_the_others_until_it_is_too_late(
