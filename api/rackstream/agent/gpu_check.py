@@ -14,6 +14,7 @@ from rackstream.agent.sources.meter import Meter, Reading, Readings
 from rackstream.clock import SystemClock
 from rackstream.domain.telemetry import xids
 from rackstream.errors import ConfigurationError, SourceUnavailable
+from rackstream.formatting import counted
 from rackstream.redaction import redacted
 from rackstream.service.preflight.findings import Finding, Verdict, bad, noted, unchecked
 from rackstream.settings import AgentSettings
@@ -94,5 +95,7 @@ def _blind_spots(gpus: Sequence[Reading]) -> Iterator[Finding]:
     if unmetered := sum(not (gpu.energy_mj or gpu.power_mw) for gpu in gpus):
         unknown["energy or power, which therefore goes unpaid"] = unmetered
     if unknown:
-        conditions = "; ".join(f"{name} ({count} GPUs)" for name, count in unknown.items())
+        conditions = "; ".join(
+            f"{name} ({counted(count, 'GPU')})" for name, count in unknown.items()
+        )
         yield noted("health", f"the source does not show: {conditions}")

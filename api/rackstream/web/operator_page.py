@@ -19,7 +19,7 @@ from rackstream.domain.telemetry.nodes import NodeStates
 from rackstream.errors import ContractReverted
 from rackstream.features.clusters.reader.figures import ClusterPage
 from rackstream.features.clusters.reader.operator_pay import OperatorPay
-from rackstream.formatting import CENT, dollars
+from rackstream.formatting import CENT, counted, dollars
 from rackstream.kit.web.filters import moment
 from rackstream.types import GRACE_SECONDS, Address, ClusterId, Epoch
 
@@ -105,7 +105,7 @@ def node_tasks(nodes: NodeStates | None) -> list[OperatorTask]:
     return [
         OperatorTask(
             Actor.OPERATOR,
-            f"Check {silent:,} silent {'node' if silent == 1 else 'nodes'}",
+            f"Check {counted(silent, 'silent node')}",
             f"Samples are missing for {affected:,} of {whole:,} GPUs. That time counts as downtime"
             " unless they arrive before the hour is reported. On each of these nodes, run:",
             "rackstream agent check",
@@ -147,7 +147,7 @@ def operator_tasks(
         tasks.append(
             OperatorTask(
                 Actor.REPORTERS,
-                f"Report {missing} missing {'hour' if missing == 1 else 'hours'}",
+                f"Report {counted(missing, 'missing hour')}",
                 f"There is no report from {since} on. {fate}. Check that the agents send samples.",
                 "rackstream agent check",
                 is_problem=True,
@@ -178,7 +178,7 @@ def operator_tasks(
         tasks.append(
             OperatorTask(
                 Actor.KEEPER,
-                f"Finalise {due.final_epochs} {'hour' if due.final_epochs == 1 else 'hours'}",
+                f"Finalise {counted(due.final_epochs, 'hour')}",
                 "Nobody has disputed them in time. Their cost then becomes final.",
             )
         )

@@ -34,7 +34,7 @@ async def test_check_gpus__sick_gpu_and_missing_fields__names_both(settings):
 
     assert fault.text == "GPU GPU-a counts as down, with the code 60001"
     assert "delete" not in fault.remedy
-    assert "show: hardware slowdown (1 GPUs); a lost NVLink (1 GPUs); energy" in note.text
+    assert "show: hardware slowdown (1 GPU); a lost NVLink (1 GPU); energy" in note.text
 
 
 async def test_check_gpus__error_that_only_the_agent_saw__is_named_until_the_reset(settings, file):

@@ -186,7 +186,7 @@ class CharterTerms:
         if self.max_holding:
             yield f"at most {share_count(self.max_holding)} per investor"
         if self.max_holders:
-            yield f"at most {self.max_holders:,} investors"
+            yield f"at most {counted(self.max_holders, 'investor')}"
         for name, day in zip(_CLASSES, self.locked_until, strict=True):
             if day:
                 yield f"{name.lower()} investors cannot sell before {utc(day * DAY_SECONDS)}"
@@ -370,7 +370,7 @@ def _require_time_to_test(sale: SaleTerms, charter: CharterTerms) -> None:
         raise Incoherent(
             f"deliverBy is {utc(sale.deliver_by)}, but must be {utc(earliest)} or later. After"
             " closesAt, the offering needs a week to issue the shares, and"
-            f" {charter.test_epochs:,} hours for the acceptance test",
+            f" {counted(charter.test_epochs, 'hour')} for the acceptance test",
             value=sale.deliver_by,
             limit=earliest,
         )

@@ -142,6 +142,7 @@ async def _cheapest(
     )
     if other := next(renewal_offers(book, lease, now), None):
         max_hours = other.offer.until_epoch - lease.until_epoch
-        text += f" Offer {other.short_id} allows {other.offer.min_hours:,} to {max_hours:,} hours."
+        allowed = f"{other.offer.min_hours:,} to {counted(max_hours, 'hour')}"
+        text += f" Offer {other.short_id} allows {allowed}."
     command = offer_command(lease, hours, now)
     raise LeaseRefused(f"{text} Ask the operator to run `{command}`", value=hours)

@@ -379,15 +379,15 @@ def require_within_offer(
         )
     if hours.start < first or hours.stop > offer.until_epoch:
         raise LeaseRefused(
-            f"the offer covers the {offer.until_epoch - first:,} hours from {hour_text(first)} to"
-            f" {hour_text(offer.until_epoch)}, not {hour_text(hours.start)} to"
-            f" {hour_text(hours.stop)}",
+            f"the offer covers the {counted(offer.until_epoch - first, 'hour')} from"
+            f" {hour_text(first)} to {hour_text(offer.until_epoch)}, not {hour_text(hours.start)}"
+            f" to {hour_text(hours.stop)}",
             value=[hours.start, hours.stop],
             limit=[first, offer.until_epoch],
         )
     if len(hours) < offer.min_hours:
         raise LeaseRefused(
-            f"a lease under this offer must last at least {offer.min_hours:,} hours, not"
+            f"a lease under this offer must last at least {counted(offer.min_hours, 'hour')}, not"
             f" {len(hours):,}",
             value=len(hours),
             limit=offer.min_hours,

@@ -28,7 +28,7 @@ from rackstream.features.offerings.reader.pending_calls import (
     pending_payee,
 )
 from rackstream.features.offerings.tasks import in_offering
-from rackstream.formatting import utc
+from rackstream.formatting import counted, utc
 from rackstream.kit.tasks import ClusterTaskFinder, Task, TaskContext, TaskFinder
 from rackstream.types import BPS, DAY_SECONDS, ClusterId
 
@@ -156,9 +156,8 @@ class LoanWatch(TaskFinder):
             if loan.late_seconds >= LATE_SECONDS and not reading.awaits_income:
                 days = loan.late_days
                 state = ", in default" if loan.is_in_default else ""
-                found.append(
-                    f"cluster {cluster_id}: loan {loan.address} is {days} days late{state}"
-                )
+                late = counted(days, "day")
+                found.append(f"cluster {cluster_id}: loan {loan.address} is {late} late{state}")
         if reading.omits_distributions:
             found.append(
                 f"cluster {cluster_id}: debt service coverage is {reading.why_no_coverage}"

@@ -157,7 +157,7 @@ class OfferingPage:
             closes = deadline(terms.closes_at)
             if missing > 0:
                 return (
-                    f"{missing:,} more {_shares(missing)} must be subscribed by {closes}, or"
+                    f"{counted(missing, 'more share')} must be subscribed by {closes}, or"
                     " everybody gets their money back."
                 )
             return f"Enough is subscribed to go ahead. Subscriptions end {closes}."
@@ -253,10 +253,6 @@ class SubscriptionRow:
         if self.offering.reading.state in (OfferingState.OPEN, OfferingState.ALLOTTING):
             return "in escrow"
         return "refunded" if found.refunded_usd6 >= self.paid_usd6 else "no shares issued"
-
-
-def _shares(count: int) -> str:
-    return "share" if count == 1 else "shares"
 
 
 def describe_outcome(platform: Platform, investor: Address, logs: Sequence[Log]) -> str | None:

@@ -15,7 +15,7 @@ from rackstream.features.votes.decisions import Decision
 from rackstream.features.votes.proposal import Proposal, RelatedDelegation
 from rackstream.features.votes.reader import DueObjection
 from rackstream.features.votes.waiting import Waiting
-from rackstream.formatting import counted, dollars, one_line, shares, utc
+from rackstream.formatting import counted, dollars, one_line, share_count, shares, utc
 
 CHOICES: Final = ("against", "for", "abstain")
 """The choices of a vote, in the order of `GovernorCountingSimple.VoteType`."""
@@ -137,7 +137,7 @@ def describe_course(course: Course) -> str:
 def describe_delegation(related: RelatedDelegation) -> str:
     return (
         f"{related.delegator} has no vote, since {EXCLUSIONS[related.exclusion]}. It has delegated"
-        f" to {related.delegate}, who has {shares(related.votes)} votes in all."
+        f" to {related.delegate}, who has {share_count(related.votes, 'vote')} in all."
     )
 
 
@@ -190,7 +190,8 @@ def describe_waiting(vote: Waiting) -> str:
     elif vote.must_delegate:
         text = f" will vote on: {title}. Delegate by {deadline}, or your shares have no vote:"
     else:
-        text = f" votes on: {title}. Cast your {shares(vote.votes)} votes by {deadline}:"
+        votes = share_count(vote.votes, "vote")
+        text = f" votes on: {title}. Cast your {votes} by {deadline}:"
     return f"Cluster {course.cluster_id}{text} `{course.command}`"
 
 
@@ -209,7 +210,8 @@ def describe_outcome(event: DecodedEvent) -> str:
                 f" {utc(fields['voteStart'])}, and can then vote until {utc(fields['voteEnd'])}."
             )
         case "VoteCast":
-            return f"Your {shares(fields['weight'])} votes count: {CHOICES[fields['support']]}."
+            votes = share_count(fields["weight"], "vote")
+            return f"Your {votes} counted: {CHOICES[fields['support']]}."
         case "ProposalCanceled":
             return "The proposal is withdrawn."
         case _:

@@ -44,7 +44,7 @@ from rackstream.features.votes.messages import (
 from rackstream.features.votes.proposal import Proposal
 from rackstream.features.votes.reader import Seat, VoteReader, Votes, read_votes
 from rackstream.features.votes.voter import is_officer
-from rackstream.formatting import shares, utc
+from rackstream.formatting import share_count, shares, utc
 from rackstream.types import Address
 
 _DELEGATION_SECONDS: Final = 30
@@ -197,7 +197,7 @@ async def cast(
     weight = await governor.read("getVotes", voter, proposal.snapshot_at, block=NEXT_BLOCK)
     if not weight:
         raise VoteRefused(f"{voter} has no vote: {EXCLUSIONS[Exclusion.NONE]}", value=voter)
-    text = f"Cast {shares(weight)} votes on proposal {short_id(proposal.id)}: {choice}."
+    text = f"Cast {share_count(weight, 'vote')} on proposal {short_id(proposal.id)}: {choice}."
     return Plan.of(
         governor.step("castVote", proposal.id, CHOICES.index(choice), text=text),
         terms=[
@@ -369,8 +369,9 @@ async def _qualifies(
         votes += await share.balance_of(proposer)
     if votes < needed:
         raise VoteRefused(
-            f"{proposer} has {shares(votes)} votes, and a proposal needs {shares(needed)}: 1 % of"
-            " all shares. Other holders can delegate to you, or the trustee can propose",
+            f"{proposer} has {share_count(votes, 'vote')}, and a proposal needs"
+            f" {shares(needed)}: 1 % of all shares. Other holders can delegate to you, or the"
+            " trustee can propose",
             value=votes,
             limit=needed,
         )

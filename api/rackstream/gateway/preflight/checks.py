@@ -179,7 +179,8 @@ async def _fleet(
         return
     yield good(
         "fleet",
-        f"{setup.settings.fleet}: {len(fleet.models)} models on {len(fleet.clusters)} clusters,"
+        f"{setup.settings.fleet}: {counted(len(fleet.models), 'model')} on"
+        f" {counted(len(fleet.clusters), 'cluster')},"
         " all quotes with valid signatures",
     )
     if client is not None:

@@ -145,6 +145,7 @@ FILTERS = {
     "dollars": formatting.dollars,
     "shares": formatting.shares,
     "share_count": formatting.share_count,
+    "counted": formatting.counted,
     "price": price,
     "money": money,
     "rough_dollars": rough_dollars,

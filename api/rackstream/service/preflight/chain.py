@@ -17,6 +17,7 @@ from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.errors import NodeRefused, RackstreamError, WrongChain
+from rackstream.formatting import counted
 from rackstream.service.preflight.findings import Finding, bad, good, noted
 from rackstream.settings.common import FollowerSettings
 from rackstream.types import LOCAL_CHAIN_ID, Address
@@ -162,7 +163,9 @@ async def blocks(client: ChainClient, confirmations: int | None, prefix: str) ->
     block_time = await client.block_time()
     depth = await depth_of(client, confirmations)
     if client.chain_id == LOCAL_CHAIN_ID:
-        return good("blocks", f"the local chain; a transaction counts after {depth} blocks")
+        return good(
+            "blocks", f"the local chain; a transaction counts after {counted(depth, 'block')}"
+        )
     confirmed = max((await client.block()).number - depth, 0)
     try:
         await client.call(_ANY_ACCOUNT, b"", block=confirmed)

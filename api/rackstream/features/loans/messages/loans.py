@@ -98,7 +98,7 @@ def describe_terms(rank: int, loan: LoanReading, now: int) -> Iterator[str]:
     yield "  paid by the cluster's income after its running cost, before the holders"
     yield (
         "  payments fall due by the second, interest from the first deposit on; in default once"
-        f" over {terms.grace_seconds // DAY_SECONDS} days behind"
+        f" over {counted(terms.grace_seconds // DAY_SECONDS, 'day')} behind"
     )
     yield f"  the money goes to {terms.payee}; {describe_agent(loan)}"
 
