@@ -102,6 +102,15 @@ async def test_portfolio__millions_to_claim__fit_a_phone(open_page, holder):
     assert await page.evaluate("document.documentElement.scrollWidth <= innerWidth")
 
 
+async def test_front_page__a_long_date_on_a_phone__stays_in_its_column(open_page):
+    page = await open_page("/", viewport=PHONE)
+    since = page.locator(".card .whole").first
+
+    await since.evaluate("e => e.textContent = 'since September 2027'")
+
+    assert await since.evaluate("e => e.closest('div').scrollWidth <= e.closest('div').clientWidth")
+
+
 async def shown_usd6(page: Page) -> int:
     """The amount on the page at this moment, in units."""
     shown = await page.locator(".amount [data-rates]").inner_text()
