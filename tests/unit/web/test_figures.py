@@ -20,7 +20,7 @@ from rackstream.features.clusters.reader.figures import (
     stream_rates,
 )
 from rackstream.features.income.reader import claimable, grown, total
-from rackstream.formatting import parse_utc, rough_price, rough_share_count
+from rackstream.formatting import counted, parse_utc, rough_price, rough_share_count
 from rackstream.kit.web.filters import deadline, moment, price, rates
 from rackstream.types import Address
 
@@ -131,6 +131,11 @@ def test_rough_price__any_size__has_cents_or_four_decimals_and_is_never_zero():
 def test_rough_share_count__any_size__is_rounded_down_and_never_zero():
     counts = [rough_share_count(units) for units in (1_229_933_558, 2_129_456, 1_000_001, 7)]
     assert counts == ["1,229 shares", "2.12 shares", "1 share", "0.000007 shares"]
+
+
+def test_counted__any_number__is_singular_only_for_one():
+    counts = [counted(number, "hour") for number in (0, 1, 1_001)]
+    assert counts == ["0 hours", "1 hour", "1,001 hours"]
 
 
 def test_moment__future_time__says_tomorrow_or_the_date():

@@ -112,6 +112,10 @@ class Record:
     def gpu_time(self) -> GpuTime:
         return GpuTime(*map(sum, zip(*(period.gpu_time for period in self.periods), strict=True)))
 
+    @property
+    def was_ever_measured(self) -> bool:
+        return any(month.gpu_time.contracted_gpu_seconds for month in self.history.months)
+
     @cached_property
     def tokens(self) -> list[Tokens]:
         """Tokens are known only by the day, so the hours of a day share one entry. The list is

@@ -15,7 +15,7 @@ from rackstream.features.votes.decisions import Decision
 from rackstream.features.votes.proposal import Proposal, RelatedDelegation
 from rackstream.features.votes.reader import DueObjection
 from rackstream.features.votes.waiting import Waiting
-from rackstream.formatting import counted, dollars, one_line, share_count, shares, utc
+from rackstream.formatting import UNIT, counted, dollars, one_line, share_count, shares, utc
 
 CHOICES: Final = ("against", "for", "abstain")
 """The choices of a vote, in the order of `GovernorCountingSimple.VoteType`."""
@@ -211,7 +211,8 @@ def describe_outcome(event: DecodedEvent) -> str:
             )
         case "VoteCast":
             votes = share_count(fields["weight"], "vote")
-            return f"Your {votes} counted: {CHOICES[fields['support']]}."
+            verb = "counts" if fields["weight"] == UNIT else "count"
+            return f"Your {votes} {verb}: {CHOICES[fields['support']]}."
         case "ProposalCanceled":
             return "The proposal is withdrawn."
         case _:

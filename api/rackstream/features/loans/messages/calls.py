@@ -22,7 +22,7 @@ from rackstream.errors import UndecodableAnswer
 from rackstream.features.offerings.contract import Office
 from rackstream.features.offerings.reader.outdated_requests import UNDOES_REPAIR
 from rackstream.features.offerings.reader.pending_calls import PendingCall
-from rackstream.formatting import dollars, percent, share_count, utc
+from rackstream.formatting import counted, dollars, percent, share_count, utc
 from rackstream.kit.web import filters
 from rackstream.types import BPS, DAY_SECONDS, EPOCH_SECONDS, Address
 
@@ -182,7 +182,7 @@ def _open_loan(terms: Sequence[Any], table: Sequence[int]) -> DescribedCall | No
                 f" last, {dollars(sum(amounts))} in all",
             ),
             ("Lenders can lend until", utc(lend_until)),
-            ("In default after", f"{grace // DAY_SECONDS} days"),
+            ("In default after", counted(grace // DAY_SECONDS, "day")),
             (_LOAN_PAYEE, payee),
             (_AGENT, _LARGEST if agent == ZERO_ADDRESS else agent),
         ),
