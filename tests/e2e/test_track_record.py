@@ -6,7 +6,7 @@ The tests share one aged platform, whose time only moves forward.
 import csv
 import json
 import sys
-from datetime import UTC, date, datetime
+from datetime import date
 from decimal import Decimal
 from subprocess import run
 
@@ -240,22 +240,17 @@ def test_statement__consecutive_periods__reconcile_with_each_other_and_the_chain
 
 def test_statement__each_month_of_each_cluster__equals_the_clusters_history(aged):
     rows = aged.platform.statement(ALICE, aged.year).clusters
-    names = {"revenue": "income"} | {
-        name: name for name in ("costs", "lenders", "reserve", "holders")
-    }
 
     assert any(row["lenders_usd"] for row in rows)
     for symbol in {row["share"] for row in rows}:
-        history = {
-            f"{datetime.fromtimestamp(month.start, UTC):%Y-%m}": month
-            for month in aged.platform.history(symbol).months
-        }
+        history = {f"{month.start:%Y-%m}": month for month in aged.platform.history(symbol).rows}
         for row in (row for row in rows if row["share"] == symbol):
             month = history[row["month"]]
             assert row["uptime_bps"] == month.availability_bps
             assert row["utilisation_bps"] == month.utilisation_bps
-            for column, field in names.items():
-                assert row[f"{column}_usd"] * USD == getattr(month, f"{field}_usd6")
+            assert row["revenue_usd"] * USD == month.income_usd6
+            for part in ("costs", "lenders", "reserve", "holders"):
+                assert row[f"{part}_usd"] * USD == getattr(month, f"{part}_usd6")
 
 
 def column_sum(rows, symbol, column):
