@@ -24,6 +24,7 @@ from rackstream.features.clusters.reader.operator_pay import read_operator_pay
 from rackstream.features.loans.contract import Facility
 from rackstream.features.loans.messages.calls import describe_call
 from rackstream.features.loans.plans.calls import VehicleCall
+from rackstream.features.loans.plans.changed_terms import changed_terms
 from rackstream.features.loans.reader.vehicles import debts_of, divide_price, undoes_repair
 from rackstream.features.offerings.contract import Offering, Vehicle
 from rackstream.features.offerings.reader.outdated_requests import UNDOES_REPAIR
@@ -143,6 +144,9 @@ class DecisionReader:
         decision = Decision(title, words.details, call, objects=not agrees)
         if not is_open:
             return decision
+        if opening := call.arguments("Facility", "open"):
+            changes = await changed_terms(self.platform, self.vehicle, *opening)
+            decision = replace(decision, facts=(*decision.facts, *changes))
         if agrees and await undoes_repair(self.platform, self.vehicle, target, inner):
             decision = replace(decision, risks=(UNDOES_REPAIR,))
         governance = await governance_of(self.vehicle)

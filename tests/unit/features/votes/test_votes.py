@@ -388,6 +388,8 @@ def test_refinance__holders_agree__new_lenders_repay_the_old_loan(
     # Sponsor and trustee request the same loan at 6 %, and a holder proposes to agree.
     (call,) = ids_in(terminal.ok(line, issuer))
     assert ids_in(terminal.ok(line, trustee)) == [call]
+    changed = "Changed: the annual interest is 6.00 %, instead of 12.00 %"
+    assert changed in terminal.ok("consent list 1")
     output = Console(file=io.StringIO(), width=300)
     console = InvestorConsole(record.directory, output).verbs()
     console["propose"](1, holder, agree=call)
@@ -395,6 +397,7 @@ def test_refinance__holders_agree__new_lenders_repay_the_old_loan(
     assert "Without the holders’ approval, it cannot happen" in printed
     assert "Refinance loan 1. Borrow up to $100,000.00 at 6.00 %" in printed
     assert "$6,000.00 a year, instead of $12,000.00: $4.00 per share less" in printed
+    assert changed in printed
 
     # The vote passes, and the new loan opens.
     days_later(3)

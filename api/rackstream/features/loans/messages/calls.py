@@ -163,13 +163,20 @@ def _postpone(_: int, deliver_by: int) -> DescribedCall:
     return DescribedCall(f"Postpone the delivery of the hardware to {utc(deliver_by)}")
 
 
-def _open_loan(terms: Sequence[Any], table: Sequence[int]) -> DescribedCall | None:
-    """Describe a call that opens a loan; None if the facility would refuse its schedule."""
-    principal, rate, lend_until, grace, payee, agent = terms
+def proposed_service(terms: Sequence[Any], table: Sequence[int]) -> DebtService | None:
+    """Return the schedule of a call that opens a loan; None if the facility would refuse it."""
+    principal, rate, lend_until, *_ = terms
     points = (BPS, *table)
     if not table or table[-1] or any(after > before for before, after in pairwise(points)):
         return None
-    service = DebtService(principal, rate, lend_until, tuple(table))
+    return DebtService(principal, rate, lend_until, tuple(table))
+
+
+def _open_loan(terms: Sequence[Any], table: Sequence[int]) -> DescribedCall | None:
+    principal, rate, lend_until, grace, payee, agent = terms
+    service = proposed_service(terms, table)
+    if service is None:
+        return None
     amounts = [part.amount_usd6 for part in service.instalments()]
     return DescribedCall(
         f"Borrow up to {dollars(principal)} at {percent(rate, BPS)} a year",

@@ -29,7 +29,7 @@ from rackstream.features.offerings.contract import Vehicle
 from rackstream.features.offerings.creation import first_period_usd6
 from rackstream.features.offerings.reader.offerings import OfferingReader, payment_limit_bps
 from rackstream.features.offerings.reader.vehicles import vehicle_of
-from rackstream.formatting import UNIT, at_least, counted, dollars, percent, price
+from rackstream.formatting import UNIT, at_least, dollars, percent, price
 from rackstream.option_names import option, switch
 from rackstream.types import BPS, DAY_SECONDS, Address, ClusterId
 
@@ -218,33 +218,7 @@ async def refinancing(
     )
     if await keeps_promises(vehicle):
         note += " One deposit must repay all of it, so the principal must cover the debt."
-    changes = await _changed_terms(platform, ClusterId(cluster_id), loan)
-    return replace(call, notes=[note, *changes, *warnings])
-
-
-async def _changed_terms(platform: Platform, cluster_id: ClusterId, new: WantedLoan) -> list[str]:
-    """Name each term in which a new loan differs from the rest of the loan that it repays."""
-    block = await platform.client.scanned_head()
-    reading = await LoanReader(platform).read(cluster_id, block)
-    assert reading is not None
-    old = next(loan for loan in reading.loans if loan.address == new.payee)
-    before = _main_terms(old.service, old.state.terms.grace_seconds, block.time)
-    after = _main_terms(new.service(block.time), new.grace_days * DAY_SECONDS, block.time)
-    return [
-        f"Changed: {name} is {after[name]}, instead of {value}."
-        for name, value in before.items()
-        if value != after[name]
-    ]
-
-
-def _main_terms(service: DebtService, grace_seconds: int, now: int) -> dict[str, str]:
-    payments = [part.amount_usd6 for part in service.instalments() if part.due_at > now]
-    return {
-        "the annual interest": percent(service.rate_bps, BPS),
-        "the grace period": counted(grace_seconds // DAY_SECONDS, "day"),
-        "the number of payments to come": str(len(payments)),
-        "the largest payment to come": dollars(max(payments, default=0)),
-    }
+    return replace(call, notes=[note, *warnings])
 
 
 async def _open(

@@ -18,6 +18,7 @@ from rackstream.features.clusters.governance import governance_of, keeps_promise
 from rackstream.features.clusters.handover import describe_operator_pay
 from rackstream.features.loans.contract import Facility
 from rackstream.features.loans.messages.calls import BLOCKING_MAX_HOLDING, describe_call
+from rackstream.features.loans.plans.changed_terms import changed_terms
 from rackstream.features.loans.reader.vehicles import (
     debts_of,
     facilities_of,
@@ -76,7 +77,9 @@ class VehicleCall:
 async def describe(platform: Platform, vehicle: Vehicle, call: VehicleCall) -> list[str]:
     """Describe a Vehicle's call in lines of text: a title, then its terms, indented."""
     found = describe_call(call.data, call.target, await debts_of(vehicle))
-    details = [f"{name}: {value}" for name, value in found.details]
+    opening = call.arguments("Facility", "open")
+    changes = await changed_terms(platform, vehicle, *opening) if opening else []
+    details = [f"{name}: {value}" for name, value in (*found.details, *changes)]
     if (grant := call.arguments("Authority", "grantRole")) is not None:
         role, account, _ = grant
         if others := [member for member in await members_of(platform, role) if member != account]:
@@ -85,7 +88,7 @@ async def describe(platform: Platform, vehicle: Vehicle, call: VehicleCall) -> l
         details += await describe_operator_pay(platform, cluster_id)
     if call.arguments("Vehicle", "windUp") is not None and await governance_of(vehicle):
         details.append("The price is the first bid in a 30-day auction. The highest bid wins.")
-    if (opening := call.arguments("Facility", "open")) and not await governance_of(vehicle):
+    if opening and not await governance_of(vehicle):
         _, _, lend_until, *_ = opening[0]
         if lend_until - await platform.now() > _LONG_LENDING_SECONDS:
             details.append(
