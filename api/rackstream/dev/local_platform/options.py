@@ -15,6 +15,7 @@ class Options:
     deployments: Path | None
     port: int | None
     long_run: bool = False
+    start: int | None = None
 
 
 NOT_SAVED = 3

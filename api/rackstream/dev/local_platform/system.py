@@ -340,27 +340,28 @@ class LocalSystem:
         ensure_anvil(_say)
         self._folder.prepare()
         log = self._workspace.logs / "anvil.log"
+        genesis_time = self._options.start or int(time.time())
         kind = Anvil if self._options.folder is None else JournaledAnvil
-        anvil = kind(self._ports["chain"], self._folder.chain, log, genesis_time=int(time.time()))
+        anvil = kind(self._ports["chain"], self._folder.chain, log, genesis_time=genesis_time)
         anvil.variables = {}
         anvil.options = ["--prune-history", str(_KEPT_STATES)]
         if self._options.long_run:
             # Anvil hashes its whole state for every block, except on a fork.
-            fork = ["--fork-url", self._start_empty_chain(), "--no-storage-caching"]
+            fork = ["--fork-url", self._start_empty_chain(genesis_time), "--no-storage-caching"]
             anvil.options = ["--prune-history", str(_LONG_RUN_STATES), *fork]
         self._supervisor.start(anvil)
         if isinstance(anvil, JournaledAnvil) and anvil.recovery is not None:
             _say(recovery_note(anvil.recovery))
         return anvil
 
-    def _start_empty_chain(self) -> str:
+    def _start_empty_chain(self, genesis_time: int) -> str:
         workspace = self._workspace
         (port, *_) = set(free_ports(len(self._ports) + 2)) - {*self._ports.values(), self._web.port}
         empty = Anvil(
             port,
             workspace.state / "empty.json",
             workspace.logs / "empty.log",
-            genesis_time=int(time.time()),
+            genesis_time=genesis_time,
         )
         empty.name = "empty anvil"
         self._supervisor.start(empty)
