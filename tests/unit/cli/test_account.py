@@ -64,6 +64,13 @@ def test_find_signer__private_key_instead_of_an_alias__is_refused_without_showin
     assert "abab" not in refusal
 
 
+def test_find_signer__address_of_a_local_party__signs_as_its_alias():
+    trustee = accounts.find_signer("TEST::61").address
+
+    assert accounts.name_of(trustee) == "TEST::61"
+    assert accounts.find_signer(trustee).address == trustee
+
+
 def test_find_signer__test_accounts__are_those_of_ape_and_anvil(deployer, newcomer):
     """Among ape's test accounts, the deployer is number 0 and the newcomer number 19."""
     assert accounts.find_signer("TEST::0").address == deployer

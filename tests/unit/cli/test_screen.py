@@ -7,11 +7,11 @@ from rich.console import Console
 
 from rackstream.domain.terms import grave_risk
 from rackstream.formatting import mid_sentence, one_line
-from rackstream.keys import WELL_KNOWN_ACCOUNTS
+from rackstream.keys import TEST_ACCOUNTS, WELL_KNOWN_ACCOUNTS
 from rackstream.kit.cli.notebook import as_html
 from rackstream.kit.cli.parts import Details, Fact
 from rackstream.kit.cli.screen import Screen
-from rackstream.kit.cli.tables import numbers, table_of, text_cell
+from rackstream.kit.cli.tables import facts_of, numbers, table_of, text_cell
 from tests.support.cli.terminal import terminal_output
 
 STRANGER = "0x" + "ab" * 20
@@ -52,6 +52,23 @@ def test_text__in_a_pipe_with_forced_colour__stays_as_it_is():
         text,
         "Warning: Cluster 1: It can be lost.",
     ]
+
+
+def test_text__local_account_in_a_sentence__gets_its_alias_once_but_not_in_commands_or_urls():
+    address = WELL_KNOWN_ACCOUNTS[1]
+    unchanged = [f"TEST::1 is {address}", f"`rackstream x {address}`", f"/portfolio/{address}"]
+
+    assert lines(f"Paid to {address}.", *unchanged, width=200) == [
+        f"Paid to {address} (TEST::1).",
+        *unchanged,
+    ]
+
+
+def test_text__local_role_in_a_pipe__gets_its_alias():
+    roles = facts_of("Roles")
+    roles.add_row("Trustee", TEST_ACCOUNTS[61])
+
+    assert piped(roles)[-1].split() == ["Trustee", TEST_ACCOUNTS[61], "(TEST::61)"]
 
 
 def test_text__with_symbols__names_clusters_but_leaves_names_and_commands():
