@@ -15,6 +15,9 @@ _Line = TypeVar("_Line", bound=str)
 
 
 class TermKind(Enum):
+    COST = auto()
+    """A grave risk that costs dollars as soon as the order is carried out."""
+
     GRAVE_RISK = auto()
     ORDINARY_RISK = auto()
     PROTECTION = auto()
@@ -79,11 +82,20 @@ class OrderTerm(str):
 
 
 class Risk(OrderTerm):
-    """A term that the signer must accept. Build it with `grave_risk` or `ordinary_risk`."""
+    """A term that the signer must accept. Build it with one of the three functions below."""
 
     @property
     def is_grave(self) -> bool:
-        return self.kind is TermKind.GRAVE_RISK
+        return self.kind is not TermKind.ORDINARY_RISK
+
+    @property
+    def is_cost(self) -> bool:
+        return self.kind is TermKind.COST
+
+
+def cost_risk(text: str, *, heading: str = "", cluster_id: int | None = None) -> Risk:
+    """Dollars that this order gives away today. A review shows it before all other risks."""
+    return Risk.labelled("Warning", TermKind.COST, text, heading=heading, cluster_id=cluster_id)
 
 
 def grave_risk(text: str, *, heading: str = "", cluster_id: int | None = None) -> Risk:
@@ -136,6 +148,6 @@ def of_kind(kind: TermKind, terms: Iterable[str]) -> list[OrderTerm]:
 
 
 def risks_in(terms: Iterable[str]) -> list[Risk]:
-    """Return the risks among `terms`, the grave ones first."""
+    """Return the risks among `terms`: today's costs, then grave risks, then the others."""
     risks = (term for term in terms if isinstance(term, Risk))
-    return sorted(risks, key=lambda risk: not risk.is_grave)
+    return sorted(risks, key=lambda risk: (not risk.is_cost, not risk.is_grave))

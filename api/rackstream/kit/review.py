@@ -55,7 +55,8 @@ class Review:
         if self.summary:
             yield f"{self.summary.title}: {cents(self.summary.usd6)}"
             yield from (f"  {name}: {value}" for name, value in self.summary.facts)
+        yield from (f"  {risk}" for risk in self.risks if risk.is_cost)
         if self.protections:
             yield f"  Protected: {'; '.join(map(self.heading_of, self.protections))}"
         yield from (f"  {vote.text}" for vote in self.votes)
-        yield from (f"  {risk}" for risk in self.risks)
+        yield from (f"  {risk}" for risk in self.risks if not risk.is_cost)

@@ -39,10 +39,11 @@ class SellerReader:
         else:
             supply = offering.terms.hard_cap_shares * UNIT
             units = await self._subscribed(block, cluster.id, supplier)
+        can_borrow = offering.max_debt_usd6 > 0
+        loans = ", and receives any loan, which the cluster must repay" if can_borrow else ""
         text = (
             "It set the GPUs’ price and life itself, and nobody has checked them. Its wallet holds"
-            f" {percent(units, supply)} of the shares, and receives any loan, which the cluster"
-            " must repay."
+            f" {percent(units, supply)} of the shares{loans}."
         )
         return Protection("seller", Standing.CAUTION, f"The seller is also the {held}", text)
 

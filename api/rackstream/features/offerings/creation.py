@@ -327,7 +327,12 @@ def _describe(
     caps = offering.charter.max_tariff, offering.charter.max_contracted_rate
     shared = pays_lost_wallets(platform), has_safeguards(platform), blocks_everywhere(platform)
     figures = Figures(
-        offering.hardware_usd6, *caps, offering.loans, offering.sale.deliver_by, *shared
+        offering.hardware_usd6,
+        *caps,
+        offering.loans,
+        offering.sale.deliver_by,
+        *shared,
+        risks_advance=offering.sale.on_order_bps > 0,
     )
     promises = promises_of(release.name, figures)
     rule = clusters.describe_cost_rule(is_available_only)

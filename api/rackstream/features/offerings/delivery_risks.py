@@ -29,17 +29,20 @@ _TWO_TESTS_SECONDS: Final = 21 * DAY_SECONDS
 0.7.0, going live adds only 14 days to the deadline."""
 
 
-def standing_offer_risk(platform: Platform) -> Risk:
-    """Warn the maker of an offer to buy shares, or to lend against them."""
+def _standing_offer_risks(platform: Platform, offering: OfferingReading | None) -> list[Risk]:
     if platform.deployment.is_before_0_9:
-        return ordinary_risk(
+        text = (
             "Your offer stays open if the cluster defaults or is auctioned, when its shares can be"
             " worth nothing. Cancel it then."
         )
-    return ordinary_risk(
-        "Your offer stays open if the cluster defaults, until an auction opens. Its shares can"
-        " then be worth nothing, so cancel it in time."
-    )
+    elif offering and not offering.max_debt_usd6:
+        return []
+    else:
+        text = (
+            "Your offer stays open if the cluster defaults, until an auction opens. Its shares can"
+            " then be worth nothing, so cancel it in time."
+        )
+    return [ordinary_risk(text)]
 
 
 def refund_warnings(offering: OfferingReading | None) -> list[Risk]:
@@ -59,13 +62,17 @@ def refund_warnings(offering: OfferingReading | None) -> list[Risk]:
     return [text] if refund_usd6 else []
 
 
-async def read_share_warnings(platform: Platform, cluster_id: int, buys: bool = True) -> list[str]:
+async def read_share_warnings(
+    platform: Platform, cluster_id: int, buys: bool = True, *, is_offer: bool = False
+) -> list[str]:
     """Return the warnings about an offering's refunds. With `buys`, put the cluster's promises to
-    holders first. Set it if the signer buys shares or lends against them."""
+    holders first. Set it if the signer buys shares or lends against them. `is_offer` says that
+    the signer only offers to do so, and waits for a taker."""
     reading = OfferingReader(platform).read(ClusterId(cluster_id), "latest")
     offering = await unless_broken(reading, ClusterId(cluster_id))
     promises = offering.promises.holders if offering and buys else ()
-    return [*(promise.order_term for promise in promises), *refund_warnings(offering)]
+    standing = _standing_offer_risks(platform, offering) if buys and is_offer else []
+    return [*(promise.order_term for promise in promises), *refund_warnings(offering), *standing]
 
 
 def is_exposed_to_disputes(offering: OfferingReading) -> bool:

@@ -183,11 +183,13 @@ _FALSE_RECOVERY: Final = (
     "The transfer agent and trustee can freeze your wallet permanently and, with the platform’s"
     " admin or KYC provider, take everything it holds in 14 days."
 )
+_FORCED_SALE: Final = ", and the forced sale that follows can leave you $0"
+_KEPT_ADVANCE: Final = " A supplier can keep its advance payment."
 NOT_PROMISED: Final = {
-    "holders": "An operator can withhold income, and the forced sale that follows can leave you $0."
+    "holders": f"An operator can withhold income{_FORCED_SALE}."
     " The platform can admit false contracts, and reporters can report false metrics."
     f" {_FALSE_RECOVERY} If other holders do not vote, a fifth of the shares decides, even in the"
-    " last minute. A supplier can keep its advance payment.",
+    f" last minute.{_KEPT_ADVANCE}",
     "lenders": "An operator can withhold income, and a sale may not repay you. The platform can"
     " admit false contracts, and reporters can pass GPUs that do not work."
     f" {_FALSE_RECOVERY} Each failed auction takes 30 days.",
@@ -234,8 +236,8 @@ _LOST_WALLET: Final = 10
 
 @dataclass(frozen=True)
 class Figures:
-    """The cluster's numbers that are quoted in the text of its promises. The last three fields
-    describe the platform's contracts, and depend on their release."""
+    """The cluster's numbers that are quoted in the text of its promises. The three fields after
+    `deliver_by` describe the platform's contracts, and depend on their release."""
 
     hardware_usd6: int
     max_tariff: int
@@ -245,6 +247,8 @@ class Figures:
     pays_lost_wallets: bool = False
     has_safeguards: bool = True
     blocks_everywhere: bool = False
+    risks_advance: bool = True
+    """Whether the supplier gets or has an advance for GPUs that are still to come."""
 
     def of(self, number: int) -> str:
         """Return a sentence with this cluster's figures for promise `number`, or an empty
@@ -295,6 +299,10 @@ def promises_of(release: str | None, figures: Figures) -> Promises:
         changes |= _WITH_SHORT_MARGIN
     if figures.blocks_everywhere:
         changes |= _WITH_BLOCKS
+    if not figures.loans:
+        changes[_FORCED_SALE] = ""
+    if not figures.risks_advance:
+        changes[_KEPT_ADVANCE] = ""
     terms = [(parties, _reworded(term, changes)) for parties, term in terms]
     return Promises(
         *(tuple(term for parties, term in terms if party in parties) for party in Promises._fields)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from rackstream.domain.revenue.balance_sheet import BalanceSheet
-from rackstream.domain.terms import Risk, grave_risk, ordinary_risk
+from rackstream.domain.terms import Risk, cost_risk, ordinary_risk
 from rackstream.features.trades.messages import estimate
 from rackstream.formatting import CENT, UNIT, cents, utc
 from rackstream.types import BPS, DAY_SECONDS, EPOCH_SECONDS
@@ -48,7 +48,7 @@ def _overdue(sheet: BalanceSheet, units: int, price_usd6: int) -> list[Risk]:
         f"If customers pay what they owe, these shares get about {cents(usd6)} more than their"
         " book value counts."
     )
-    return [grave_risk(text, heading="Overdue rent goes with the shares")]
+    return [cost_risk(text, heading="Overdue rent goes with the shares")]
 
 
 def _left_out(sheet: BalanceSheet, units: int, price_usd6: int) -> list[Risk]:
@@ -56,7 +56,7 @@ def _left_out(sheet: BalanceSheet, units: int, price_usd6: int) -> list[Risk]:
         text = f"You give away {cents(usd6)} of income that these shares have already earned."
         if price_usd6:
             text += f" A price of {estimate(sheet.per_share_down)} per share would include it."
-        return [grave_risk(text, heading="Income goes with the shares")]
+        return [cost_risk(text, heading="Income goes with the shares")]
     if sheet.accrued.is_known or sheet.time < sheet.live_since + _FIRST_DAYS_SECONDS:
         return []
     text = (

@@ -15,8 +15,8 @@ from rackstream.kit.review import Review
 
 
 def brief_review(plan: Plan, signer: str, look: Look) -> Iterator[Part]:
-    """`signer` says as whom and where the order is signed. The most important parts come last,
-    because they stay in view beside the question."""
+    """`signer` says as whom and where the order is signed. What the order costs today follows its
+    figures. The other risks come last, where they stay in view beside the question."""
     review = Review.of(plan)
     if offered := of_kind(TermKind.OFFERED, review.details):
         yield from _aligned([(term.label, term.text) for term in offered])
@@ -27,12 +27,13 @@ def brief_review(plan: Plan, signer: str, look: Look) -> Iterator[Part]:
     yield Text(look.worded(one_line(heading)), "bold")
     if summary:
         yield from _aligned([(f"  {name}", value) for name, value in summary.facts])
+    yield from (_line(risk, review) for risk in review.risks if risk.is_cost)
     details = [_line(term, review) for term in review.details if not _is_shown_apart(term)]
     yield from (f"  {line}" for line in details if not isinstance(line, Fact))
     if protected := _protected(plan, review):
         yield Fact("Protected", protected)
     yield from (line for line in details if isinstance(line, Fact))
-    yield from (_line(risk, review) for risk in review.risks)
+    yield from (_line(risk, review) for risk in review.risks if not risk.is_cost)
 
 
 def _is_shown_apart(term: str) -> bool:

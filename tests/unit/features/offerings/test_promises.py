@@ -39,6 +39,14 @@ def promises_text(release, **figures):
     return " ".join(str(term) for party in parties for term in party)
 
 
+def test_promises_of__no_loans_and_no_advance__leaves_out_their_risks():
+    loan = LoanLimits(principal_usd6=10**12, rate_bps=1_200)
+    risks = ("the forced sale that follows", "keep its advance payment")
+
+    assert [risk in promises_text(NEWEST, loans=[loan]) for risk in risks] == [True, True]
+    assert [risk in promises_text(NEWEST, risks_advance=False) for risk in risks] == [False, False]
+
+
 def test_promises_of__newest_release__lacks_nothing():
     assert "Lacks" not in promises_text(NEWEST)
 

@@ -5,13 +5,13 @@ Neither changes the trade: no offer is cancelled, and no collateral is bought.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
 from rackstream.chain.plan import Plan
 from rackstream.chain.views import Block
-from rackstream.domain.terms import Risk, grave_risk
+from rackstream.domain.terms import Risk, cost_risk
 from rackstream.features.trades.collateral import best_bargain
 from rackstream.features.trades.contract import ShareOffer
 from rackstream.features.trades.messages import describe_remainder
@@ -63,13 +63,20 @@ class Deal:
 
 
 async def with_other_offers(
-    plan: Plan, deal: Deal, reader: ShareOfferReader, block: Block, *, replaces: bytes = b""
+    plan: Plan,
+    deal: Deal,
+    reader: ShareOfferReader,
+    block: Block,
+    *,
+    left_out: Container[bytes] = (),
 ) -> Plan:
-    """Name the other offers in a plan's summary and terms. `replaces` is the id of an own offer
-    that is cancelled before the deal."""
+    """Name the other offers in a plan's summary and terms. `left_out` has the ids of own offers
+    that are cancelled before the deal, or belong to it."""
     assert plan.summary is not None, "every trade has a summary"
     offers = (await reader.history(block.number)).open_offers(block.time, deal.cluster_id)
-    own = [offer for offer in offers if offer.terms.maker == deal.account and offer.id != replaces]
+    own = [
+        offer for offer in offers if offer.terms.maker == deal.account and offer.id not in left_out
+    ]
     own.sort(key=lambda offer: _urgency(offer.terms, deal))
     named = own[:_OFFERS_NAMED]
     facts = [("Stays open", f"Your offer to {describe_remainder(offer)}") for offer in named]
@@ -97,7 +104,7 @@ def _describe_own(offer: PostedShareOffer, deal: Deal) -> str:
     else:
         loss = "It can buy these shares back for more than you get."
     heading = "Your own offer can undo this trade"
-    return grave_risk(f"{text} {loss} {remedy}", heading=heading, cluster_id=deal.cluster_id)
+    return cost_risk(f"{text} {loss} {remedy}", heading=heading, cluster_id=deal.cluster_id)
 
 
 async def describe_collateral(
@@ -126,4 +133,4 @@ async def _warn_collateral(deal: Deal, reader: ShareOfferReader, block: Block) -
         f" each, instead of {price(deal.average_usd6)}. See the cluster’s market page, or run"
         f" `{sale.command(deal.units)}`."
     )
-    return [grave_risk(text, heading="Cheaper shares are for sale", cluster_id=deal.cluster_id)]
+    return [cost_risk(text, heading="Cheaper shares are for sale", cluster_id=deal.cluster_id)]

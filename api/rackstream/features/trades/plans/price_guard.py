@@ -11,7 +11,7 @@ from dataclasses import replace
 
 from rackstream.chain.plan import NEXT_BLOCK, Plan
 from rackstream.chain.platform import Platform
-from rackstream.domain.terms import Risk, grave_risk, ordinary_risk
+from rackstream.domain.terms import Risk, cost_risk, ordinary_risk
 from rackstream.errors import ChainError
 from rackstream.features.income.reader import newest_block
 from rackstream.features.notices.reader import NoticeReader
@@ -33,7 +33,7 @@ async def with_price_guard(
     history = await offers.history((await platform.client.block()).number)
     quotes = await offers.quotes(history, deal.cluster_id, await platform.now(), NEXT_BLOCK)
     comparisons = list(_compare_with_market(deal, quotes))
-    warnings = [grave_risk(f"{comparison} Check the price.") for comparison in comparisons]
+    warnings = [cost_risk(f"{comparison} Check the price.") for comparison in comparisons]
     try:
         book = await read_book_value(notices, await newest_block(platform), deal.cluster_id)
     except ChainError:
@@ -57,7 +57,7 @@ async def with_price_guard(
 def _extended(warning: Risk, comparisons: list[str]) -> Risk:
     """Make one risk of all that is wrong with a price."""
     text = " ".join([warning.text, *comparisons])
-    return grave_risk(text, heading=warning.heading, cluster_id=warning.cluster_id)
+    return cost_risk(text, heading=warning.heading, cluster_id=warning.cluster_id)
 
 
 def _compare_with_market(deal: Deal, quotes: Quotes) -> Iterator[str]:
