@@ -22,7 +22,7 @@ ROLES: Final = {
     "Anybody": "use help clusters cluster uptime outlook history returns parties holders sales"
     " quality inference trace contract why_not distribute sweep",
     "Holder": "portfolio claim balance notices statement transfer pledges encumber release",
-    "Trader": "offers trades buy sell cancel offerings offering subscribe unsubscribe",
+    "Trader": "offers trades buy sell sell_list cancel offerings offering subscribe unsubscribe",
     "Voter": "proposals delegate propose vote withdraw_proposal execute_proposal complete_proposal",
     "Lender": "loans loan lend enforce auction bid close_auction withdraw_bid",
     "Borrower": "share_loans borrow repay",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING, Final, TypedDict, Unpack
 
 import click
@@ -10,6 +11,7 @@ from rackstream.formatting import UNIT
 from rackstream.kit.cli.nouns import Noun
 from rackstream.kit.cli.options import (
     SHARES,
+    InputFile,
     SixDecimals,
     Wallet,
     again_option,
@@ -17,18 +19,26 @@ from rackstream.kit.cli.options import (
     option_group,
 )
 from rackstream.option_names import option, uses_keywords
+from rackstream.tables.options import layout_option
+from rackstream.types import EPOCH_SECONDS
 
 if TYPE_CHECKING:
+    from collections.abc import Sequence
+    from pathlib import Path
+
     from rackstream.chain.plan import Plan
+    from rackstream.features.trades.list_sales import Allocation
     from rackstream.features.trades.plans.planner import TradePlanner
     from rackstream.kit.cli.parts import Part
     from rackstream.kit.cli.run import Run
+    from rackstream.tables.layout import Layout
     from rackstream.types import Address
 
 OFFERS_SHOWN: Final = 20
 TRADES_SHOWN: Final = 20
 
 DEFAULT_HOURS: Final = 24
+LIST_HOURS: Final = 168
 OFFER_HOURS: Final = (1, 720)
 
 trade = Noun("trade", "Buy and sell shares.")
@@ -135,6 +145,63 @@ async def buy(run: Run, **terms: Unpack[TradeTerms]) -> None:
     Offered dollars stay in your wallet until somebody takes the offer.
     """
     await _trade(run, is_sale=False, **terms)
+
+
+@trade.sends("sell-list", signer="the seller")
+@cluster_argument
+@click.argument("file", type=InputFile())
+@click.option("--price", type=SixDecimals(), required=True, help="Dollars per share.")
+@click.option(
+    "--hours",
+    type=click.IntRange(*OFFER_HOURS),
+    default=LIST_HOURS,
+    show_default=True,
+    help="How long new offers are open.",
+)
+@layout_option("wallet=NAME,shares=NAME")
+async def sell_list(
+    run: Run, cluster_id: int, file: Path, price: int, hours: int, layout: Layout
+) -> None:
+    """Make a private offer to each investor of a list, and show who has paid.
+
+    FILE is a CSV file or a workbook with the columns wallet and shares. Each number is the total
+    that the investor buys from you in private offers. So you can repeat the command: it keeps open
+    offers, and renews only what is unpaid. To only see who has paid, add --dry-run.
+    """
+    from rackstream.features.shares.allocations import read_allocations
+    from rackstream.features.trades.list_sales import ListSale
+    from rackstream.features.trades.plans.list_planner import ListPlanner
+    from rackstream.tables.questions import read_asking
+
+    read = partial(read_allocations, file, find=run.connection.find_signer)
+    listed = read_asking(read, layout, can_ask=run.can_ask)
+    for note in (*listed.notes, *listed.terms):
+        run.warn(note)
+    sale = ListSale(
+        seller=run.address,
+        cluster_id=cluster_id,
+        units=listed,
+        rows=listed.rows,
+        price_usd6=price,
+        expires_at=await run.platform.now() + hours * EPOCH_SECONDS,
+    )
+    planner = ListPlanner(run.platform, sale)
+    if run.mode.dry_run:
+        _show_sale(run, cluster_id, await planner.allocations())
+    await run.send(planner.plan)
+    if not run.mode.dry_run:
+        _show_sale(run, cluster_id, await planner.allocations())
+
+
+def _show_sale(run: Run, cluster_id: int, allocations: Sequence[Allocation]) -> None:
+    from rackstream.features.trades import schemas, tables
+    from rackstream.features.trades.list_sales import describe_progress
+
+    document = {"investors": [schemas.listed_allocation(row) for row in allocations]}
+    run.show(document, tables.allocations_table(cluster_id, allocations))
+    run.say(describe_progress(allocations))
+    if any(row.open_offers for row in allocations):
+        run.say("Investors pay with `rackstream trade take OFFER`, or on the cluster’s page.")
 
 
 @trade.sends("take", signer="the seller or the buyer")

@@ -200,11 +200,17 @@ def _offer_is_gone(offer_id: str, reason: str) -> str:
     return f"Offer {short_id(bytes.fromhex(offer_id.removeprefix('0x')))} {reason}."
 
 
-def describe_rule(why_not: str, sender: str = "seller", receiver: str = "buyer") -> str:
+def describe_rule(
+    why_not: str,
+    sender: str = "seller",
+    receiver: str = "buyer",
+    *,
+    if_not_admitted: str = HOW_TO_APPLY,
+) -> str:
     """Reword the contract's reason for refusing a transfer in terms of seller and buyer."""
     text = why_not.replace("sender", sender).replace("receiver", receiver)
     if NOT_ADMITTED in why_not and receiver == "buyer":
-        text += f" {HOW_TO_APPLY}"
+        text += f" {if_not_admitted}"
     return re.sub(r"(\d+)\.(\d{6})", lambda found: shares(int(found[1] + found[2])), text)
 
 

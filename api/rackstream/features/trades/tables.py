@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from rackstream.features.trades.collateral import CollateralSale
+from rackstream.features.trades.list_sales import Allocation
 from rackstream.features.trades.reader import CoveredOffer, ShareTrade, short_id
 from rackstream.features.trades.yields import PricedCluster
-from rackstream.formatting import duration, percent, price, shares, utc
+from rackstream.formatting import cents, duration, percent, price, shares, utc
 from rackstream.kit.cli.tables import Table, numbers, table_of
 from rackstream.types import BPS, DAY_SECONDS, EPOCH_SECONDS
 
@@ -70,6 +71,21 @@ def trades_table(cluster_id: int, trades: Sequence[ShareTrade]) -> Table | str:
     for trade in trades:
         amounts = shares(trade.shares), price(trade.price_usd6), price(trade.amount_usd6)
         table.add_row(utc(trade.time).removesuffix(" UTC"), trade.seller, trade.buyer, *amounts)
+    return table
+
+
+def allocations_table(cluster_id: int, allocations: Sequence[Allocation]) -> Table:
+    table = table_of(f"Sale of cluster {cluster_id} to a list", "row", "investor")
+    numbers(table, "shares", "bought", "paid")
+    table.add_column("offer")
+    table.add_column("until (UTC)")
+    table.optional = ("until (UTC)",)
+    for row in allocations:
+        offer_cells = ["no open offer" if row.unpaid else "paid in full", ""]
+        if offer := row.newest_open:
+            offer_cells = [short_id(offer.id), utc(offer.terms.expires_at).removesuffix(" UTC")]
+        amounts = shares(row.units), shares(row.bought), cents(row.paid_usd6)
+        table.add_row(str(row.row), row.wallet, *amounts, *offer_cells)
     return table
 
 
