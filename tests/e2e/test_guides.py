@@ -1,17 +1,12 @@
 """The examples of the README, the guides and the library, typed as they stand against `up`.
 
-They run on a wheel that is installed without the lock file, as users get it. A block that cannot
-run follows a line `<!-- not run: REASON -->`. In a `console` or `pycon` block, the lines below a
-prompt must appear in its output, with any numbers. "…" stands for text that is left out.
+They run on a wheel that is installed without the lock file, as users get it.
 """
 
 from __future__ import annotations
 
-import os
 import re
-import shlex
 import shutil
-import subprocess
 import sys
 from pathlib import Path
 
@@ -19,91 +14,15 @@ import pytest
 
 from tests.e2e.conftest import ROOT
 from tests.e2e.installations import installed, newest_python
+from tests.support.cli.manual import Reader
 from tests.support.cli.real_terminal import PROMPT, RealTerminal
 from tests.support.servers.ports import standing_ports
 
 DOCS = ROOT / "docs"
-# tests/chaos runs the guides that need a public chain.
-GUIDES = sorted(
-    set(DOCS.glob("guides/*.md")) - {DOCS / "guides/launch.md", DOCS / "guides/owner.md"}
-)
+# These need a chain of their own. See tests/chaos and test_first_quarter.py.
+ON_OTHER_CHAINS = ("launch", "owner", "first-quarter")
+GUIDES = sorted(page for page in DOCS.glob("guides/*.md") if page.stem not in ON_OTHER_CHAINS)
 PAGES = [ROOT / "README.md", DOCS / "library.md", *GUIDES]
-
-_BLOCK = re.compile(
-    r"^(<!-- not run: .+ -->\n)?```(sh|console|pycon|python)\n((?s:.*?))^```$", re.MULTILINE
-)
-_COPIED = {"OFFER": r"offer ([0-9a-f]+):"}
-"""The placeholders that a reader fills in from the output of the previous command."""
-
-
-class Reader:
-    """Follows one page in a new terminal, and answers yes. `own` replaces texts of the page.
-
-    `plain` and `with_ape` are the folders of programs of two installations.
-    """
-
-    def __init__(self, folder: Path, own: dict[str, str], plain: Path, with_ape: Path) -> None:
-        self._folder, self._own, self._plain, self._with_ape = folder, own, plain, with_ape
-        self._environment = {**os.environ, "COLUMNS": "200"}
-        for name in ("PYTHONPATH", "PYTHONDONTWRITEBYTECODE"):
-            self._environment.pop(name, None)
-        self._said = [""]
-
-    def follow(self, page: Path) -> str:
-        """Run the page's blocks; returns all that they printed."""
-        for mark, language, text in _BLOCK.findall(page.read_text()):
-            if mark:
-                continue
-            block = text.replace("\\\n", " ")
-            first = len(self._said)
-            for printed, own in self._own.items():
-                block = block.replace(printed, own)
-            if language == "python":
-                self._run([self._plain / "python", "-c", block])
-            elif language == "pycon":
-                calls = "\n".join(re.findall(r"^>>> (.+)", block, re.MULTILINE))
-                self._run([self._with_ape / "rackstream", "console", "-c", calls])
-            else:
-                for line in re.findall(r"^\$ (.+)" if language == "console" else ".+", block, re.M):
-                    self._type(self._filled_in(line))
-            if language in ("console", "pycon"):
-                check_output(block, "".join(self._said[first:]))
-        return "".join(self._said)
-
-    def _filled_in(self, line: str) -> str:
-        for name, pattern in _COPIED.items():
-            if name in line:
-                line = line.replace(name, re.findall(pattern, self._said[-1])[0])
-        return line
-
-    def _type(self, line: str) -> None:
-        command, _, file = line.partition(" > ")
-        program, *words = shlex.split(command, comments=True)
-        if program == "export":
-            self._environment.update(word.split("=", 1) for word in words)
-        elif program == "unset":
-            del self._environment[words[0]]
-        else:
-            folder = {"rackstream": self._plain, "ape": self._with_ape}.get(program)
-            self._run([folder / program, *words] if folder else ["sh", "-c", command])
-            if file:
-                (self._folder / file).write_text(self._said[-1])
-
-    def _run(self, command: list) -> None:
-        place = {"cwd": self._folder, "env": self._environment}
-        done = subprocess.run(command, input="y\n" * 9, capture_output=True, text=True, **place)
-        print("$", command, done.stdout, done.stderr, sep="\n")
-        assert done.returncode == 0, command
-        self._said.append(done.stdout)
-
-
-def check_output(block: str, printed: str) -> None:
-    def masked(text: str) -> str:
-        return " ".join(re.sub(r"0x[0-9a-fA-F]*|\d([\d,.]*\d)?", "#", text).split())
-
-    shown = [line for line in block.splitlines() if not line.startswith(("$ ", ">>> "))]
-    parts = [masked(part) for line in shown for part in line.split("…")]
-    assert [part for part in parts if part not in masked(printed)] == []
 
 
 @pytest.fixture
