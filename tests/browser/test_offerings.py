@@ -75,7 +75,9 @@ async def test_subscribe__approve_and_sign__then_refund_when_it_failed(
     await page.click("#positions >> text=Manage")
     section = page.locator("#subscription1")
     await section.get_by_role("button", name="Refund $2,500.00").click()
-    await expect(section.locator(".note")).to_contain_text("$2,500.00 was paid back")
+    # The refund empties the portfolio, so the outcome moves to the top of the page.
+    await expect(page.locator(".last-outcome")).to_contain_text("$2,500.00 was paid back")
+    await expect(section.get_by_role("button")).to_have_count(0)
     assert coin.balanceOf(holder) == 25 * PRICE
 
 
