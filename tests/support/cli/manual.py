@@ -103,4 +103,5 @@ def check_output(block: str, printed: str) -> None:
 
     shown = [line for line in block.splitlines() if not line.startswith(("$ ", ">>> "))]
     parts = [masked(part) for line in shown for part in line.split("…")]
-    assert [part for part in parts if part not in masked(printed)] == []
+    missing = [part for part in parts if part not in masked(printed)]
+    assert not missing, missing
