@@ -67,14 +67,6 @@ def test_record__from_the_first_hour_to_idle_days__is_current_and_warns(platform
     assert f'mark-of-notice">{title}' in html(f"/portfolio/{holder.address}")
 
 
-def test_front_page__no_report_in_the_records_span__says_that_reports_stopped(platform, html):
-    with platform.branch():
-        platform.report_hour("RACK", uptime=1, utilisation=0.5)
-        platform.advance(days=35)
-
-        assert "reports have stopped" in html("/")
-
-
 def test_create_cluster__offering_with_a_long_name__registers_nothing(platform):
     with pytest.raises(Oversized, match="36, but the limit is 31"):
         platform.create_cluster(

@@ -153,6 +153,14 @@ async def test_portfolio__frozen_by_an_order__income_is_held_and_not_ready(brows
     assert f"${int(held * 100) / 100:,.2f} more is held" in page
 
 
+async def test_front_page__no_report_for_over_30_days__says_that_reports_stopped(browser):
+    chain.mine(timestamp=int(chain.blocks.head.timestamp) + 35 * 86_400)
+
+    page = (await browser.get("/")).text
+
+    assert "reports have stopped" in page
+
+
 async def test_statement__of_a_holder__is_a_workbook_with_the_contracts_total(
     browser, market, holder
 ):
