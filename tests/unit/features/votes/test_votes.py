@@ -15,6 +15,7 @@ from rackstream.features.loans.contract import Facility
 from rackstream.features.votes import plans
 from rackstream.features.votes.tasks import VoteTasks
 from rackstream.formatting import utc
+from rackstream.kit.web.filters import sentence
 from tests.support.contracts.borrowing import offer_and_borrow
 from tests.support.contracts.enforcement import attest_replacement
 from tests.support.contracts.raising import DAY
@@ -289,7 +290,8 @@ def test_promises__buyer_and_lender__see_the_same_sentences_everywhere(
     assert offers.json()["promises"] == promises["holders"]
     assert loans.json()["promises"] == promises["lenders"]
     for party, page in zip(("holders", "lenders", "supplier"), pages, strict=True):
-        assert all(term["text"] in text_of(page.text) for term in promises[party])
+        texts = (text_of(sentence(term["text"])) for term in promises[party])
+        assert all(text in text_of(page.text) for text in texts)
     assert all(term["text"] in bid.json()["text"] for term in promises["holders"])
 
     # A trade shows the promises to the buyer, and not to the seller.
