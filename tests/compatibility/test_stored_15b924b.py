@@ -3,6 +3,8 @@
 It has three clusters: one with a vote, one with attested GPUs, and one in its offering.
 """
 
+from decimal import Decimal
+
 import pytest
 from click.testing import CliRunner
 
@@ -63,6 +65,17 @@ def test_web__on_its_released_database__shows_vote_trades_offering_and_lease(sto
     assert sum(int(trade["amountUsd6"]) for trade in trades) == 2_399_999_808
     assert int(get(f"{web}/offerings/3")["escrowUsd6"]) == 192_000 * USD
     assert int(get(f"{web}/leases/1")["paidUsd6"]) == 52_800_000
+
+
+def test_statement__on_the_released_contracts__has_the_waterfalls_totals(stored):
+    path = f"/portfolio/{HOLDER}/statement.json?from=2026-01-01&to=2027-12-31"
+
+    statement = get(f"{stored.web_url}{path}")
+
+    months = [row for row in statement["clusters"] if row["cluster"] == 1]
+    received_usd6, *_ = stored.read(stored.address_of("Waterfall"), "state(uint32)", 1)
+    assert sum(Decimal(row["revenue_usd"]) for row in months) * USD == received_usd6 > 0
+    assert sum(row["final_hours"] for row in months) > 0
 
 
 def test_services__on_their_released_data__report_the_next_hour(stored):
