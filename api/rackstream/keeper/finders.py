@@ -8,7 +8,7 @@ import httpx
 
 from rackstream.features.auctions.tasks import AuctionTasks
 from rackstream.features.clusters.tasks import SpecTasks
-from rackstream.features.income.tasks import DistributionTasks
+from rackstream.features.income.tasks import DistributionTasks, PauseWatch
 from rackstream.features.leases.tasks import LeaseTasks
 from rackstream.features.loans.tasks import LoanTasks, LoanWatch
 from rackstream.features.offerings.allotments import AllotmentTasks
@@ -36,6 +36,7 @@ def task_finders(
         ReporterSetTasks(context),
         SpecTasks(context),
         DistributionTasks(context, settings.interval_s),
+        PauseWatch(context),
         LostWalletTasks(context),
         OfferingTasks(context),
         DeliveryWatch(context),

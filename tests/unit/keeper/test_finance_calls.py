@@ -10,6 +10,7 @@ from ape.api import AccountAPI
 from prometheus_client import generate_latest
 
 from rackstream.chain.client import ChainClient
+from rackstream.features.income.tasks import PauseWatch
 from rackstream.features.loans.tasks import LoanTasks, LoanWatch
 from rackstream.features.offerings.allotments import AllotmentTasks
 from rackstream.features.offerings.tasks import OfferingTasks
@@ -178,6 +179,20 @@ async def test_due__vehicle_fails__stops_nothing_else(keeper_tasks, borrowing, h
         task_context(keeper_tasks.client, borrowing.deployment(), borrowing.lender),
         MIN_COVERAGE_BPS,
     )
+    await watch.poll()
+    assert watch.warnings == ()
+
+
+async def test_poll__stablecoin_is_paused__warns_until_the_pause_ends(keeper_tasks, borrowing):
+    scenario = borrowing.scenario
+    watch = PauseWatch(task_context(keeper_tasks.client, borrowing.deployment(), borrowing.lender))
+
+    scenario.system.stablecoin.pause(sender=scenario.deployer)
+    await watch.poll()
+    assert watch.warnings == ("the stablecoin’s issuer has paused all payments",)
+
+    scenario.system.stablecoin.unpause(sender=scenario.deployer)
+    chain.mine(deltatime=PauseWatch.SEARCH_SECONDS)
     await watch.poll()
     assert watch.warnings == ()
 
