@@ -14,9 +14,9 @@ from urllib.parse import urlsplit
 from coincurve import PrivateKey
 from pydantic import SecretStr
 
-from rackstream.config_files import read_text
 from rackstream.domain.signing.signatures import Signer
 from rackstream.errors import KeyRefused, Malformed
+from rackstream.files.config import read_text
 from rackstream.redaction import host_of
 from rackstream.types import LOCAL_CHAIN_ID, Address
 

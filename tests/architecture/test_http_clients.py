@@ -15,8 +15,8 @@ READ_WITHOUT_SIZE_LIMIT = re.compile(
 )
 
 EXEMPT_FILES = {
-    "limited_http.py": "defines the limited clients",
-    "http_client.py": "reads in parts, and `read_all` takes a limit",
+    "http/limited.py": "defines the limited clients",
+    "http/pool.py": "reads in parts, and `read_all` takes a limit",
     "client/transport.py": "its docstring shows a user's own client",
     "dev/local_platform/saving.py": "reads its own child's WebSocket, whose messages are limited",
     "dev/localnet/anvil.py": "reads the state of its own child process",
@@ -31,4 +31,4 @@ def test_responses__in_the_package__are_read_by_a_limited_client():
         for path in files("api/rackstream", ".py")
         if READ_WITHOUT_SIZE_LIMIT.search(path.read_text())
     }
-    assert unlimited == EXEMPT_FILES.keys(), "use `limited_http`, or `Response.read_all`"
+    assert unlimited == EXEMPT_FILES.keys(), "use `http.limited`, or `Response.read_all`"

@@ -3,7 +3,7 @@ import os
 
 import pytest
 
-from rackstream.atomic_files import write_export
+from rackstream.files.atomic import write_export
 
 
 def test_write_export__full_disk__keeps_the_old_file_and_names_it(tmp_path, monkeypatch):

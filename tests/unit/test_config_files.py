@@ -2,8 +2,8 @@ from __future__ import annotations
 
 import pytest
 
-from rackstream.config_files import check_keys, read_table
 from rackstream.errors import InvalidInput
+from rackstream.files.config import check_keys, read_table
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-be", "utf-32"])

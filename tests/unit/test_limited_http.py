@@ -14,11 +14,11 @@ import httpx
 import pytest
 import zstandard
 
-from rackstream.body_limit import BULK_MAX_BYTES, BodyDamaged, BodyDecoder, BodyTooLarge
 from rackstream.domain.telemetry.gpu_set import MAX_MANIFEST_BYTES
 from rackstream.errors import reason_of
-from rackstream.http_client import ConnectionPool, Origin
-from rackstream.limited_http import AsyncLimitedClient, LimitedClient, ResponseTooLarge, at_most
+from rackstream.http.body_limit import BULK_MAX_BYTES, BodyDamaged, BodyDecoder, BodyTooLarge
+from rackstream.http.limited import AsyncLimitedClient, LimitedClient, ResponseTooLarge, at_most
+from rackstream.http.pool import ConnectionPool, Origin
 
 LIMIT = 200_000
 LARGEST_BODY = b"0123456789" * (LIMIT // 10)

@@ -17,10 +17,10 @@ import pytest
 import requests
 import uvloop
 
-from rackstream import http_client
 from rackstream.client.transport import PayingTransport
 from rackstream.errors import ConfigurationError, reason_of
-from rackstream.proxies import exempt_loopback, proxy_for, require_http_proxies
+from rackstream.http import pool as http_pool
+from rackstream.http.proxies import exempt_loopback, proxy_for, require_http_proxies
 from tests.support.operating.hosted import certificate
 
 
@@ -121,7 +121,7 @@ def network(request, tmp_path, monkeypatch):
     monkeypatch.setenv("no_proxy", "")
     monkeypatch.delenv("NO_PROXY", raising=False)
     monkeypatch.setenv("SSL_CERT_FILE", str(ca))
-    monkeypatch.setattr(http_client, "_tls", http_client._tls.__wrapped__)
+    monkeypatch.setattr(http_pool, "_tls", http_pool._tls.__wrapped__)
     yield servers
     for server in servers:
         server.shutdown()
@@ -129,7 +129,7 @@ def network(request, tmp_path, monkeypatch):
 
 
 async def status_of(url):
-    pool = http_client.ConnectionPool(http_client.Origin(url, 30), 1)
+    pool = http_pool.ConnectionPool(http_pool.Origin(url, 30), 1)
     try:
         with await pool.request("GET", "", pool.origin.headers.items(), b"") as response:
             return response.status
@@ -157,7 +157,7 @@ async def test_connect__proxy__is_a_tunnel_with_and_without_tls(network, scheme)
     server = {"http": plain, "https": secure}[scheme]
     reader = asyncio.StreamReader()
     connected = asyncio.get_running_loop().create_future()
-    origin = http_client.Origin(f"{scheme}://{server.host}", 30)
+    origin = http_pool.Origin(f"{scheme}://{server.host}", 30)
 
     await origin.connect(
         lambda: asyncio.StreamReaderProtocol(reader, lambda _, writer: connected.set_result(writer))
@@ -173,7 +173,7 @@ async def test_connect__proxy__is_a_tunnel_with_and_without_tls(network, scheme)
 async def test_origin__proxy_refuses__says_so(network, monkeypatch):
     monkeypatch.setattr(Forwarding, "do_CONNECT", lambda handler: handler.send_error(407))
 
-    with pytest.raises(http_client.NotConnected) as refusal:
+    with pytest.raises(http_pool.NotConnected) as refusal:
         await status_of(f"https://{network[2].host}")
 
     assert "the proxy answered with status '407'" in reason_of(refusal.value)

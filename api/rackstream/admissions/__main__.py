@@ -13,8 +13,8 @@ from typing import Final
 from rackstream.admissions.app import create_app
 from rackstream.admissions.service import Admissions
 from rackstream.chain import deployments
-from rackstream.config_files import read_text
 from rackstream.errors import ConfigurationError
+from rackstream.files.config import read_text
 from rackstream.service.web import request_log
 from rackstream.service.web.server import listen, serve
 from rackstream.service_command import clock_of, exit_status, load_settings, service_parser

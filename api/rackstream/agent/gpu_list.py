@@ -9,9 +9,9 @@ import re
 from pathlib import Path
 from typing import Final
 
-from rackstream.config_files import read_text
 from rackstream.domain.attestation.promise import split_name
 from rackstream.errors import InvalidInput
+from rackstream.files.config import read_text
 from rackstream.recordings.gpu_metrics import is_serial_number
 from rackstream.types import MAX_GPUS
 

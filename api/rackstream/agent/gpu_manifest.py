@@ -8,12 +8,12 @@ from pathlib import Path
 
 from rackstream.agent.sources.meter import Meter
 from rackstream.clock import SystemClock
-from rackstream.config_files import read_json
 from rackstream.domain.attestation.promise import check_chips
 from rackstream.domain.signing.codec import parse_address, to_hex
 from rackstream.domain.telemetry.epochs import EPOCH_MS
 from rackstream.domain.telemetry.gpu_set import MAX_MANIFEST_BYTES, GpuRecord, GpuSet
 from rackstream.errors import Incoherent, InvalidInput, SourceUnavailable
+from rackstream.files.config import read_json
 from rackstream.types import STILL_IN_SERVICE_MS, ClusterId
 
 _STANDARD_OUTPUT = Path("-")

@@ -24,7 +24,6 @@ import structlog
 
 from rackstream.agent.collector import Collector
 from rackstream.agent.sender import Verdict, read_answer
-from rackstream.atomic_files import write_atomically
 from rackstream.clock import Clock
 from rackstream.domain.attestation.promise import split_name
 from rackstream.domain.attestation.proofs import (
@@ -40,6 +39,7 @@ from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.domain.signing.signatures import Signer
 from rackstream.domain.telemetry.epochs import EPOCH_MS, epoch_at_ms
 from rackstream.errors import InvalidInput, SourceUnavailable, Unavailable, reason_of
+from rackstream.files.atomic import write_atomically
 from rackstream.types import SIGNATURE_BYTES, ClusterId, Epoch, Signature
 
 _log = structlog.get_logger(__name__)

@@ -58,7 +58,7 @@ def cli(file: Path, token_file: Path | None, picture: Path, is_json: bool, **opt
     from rich.progress import Progress
 
     from rackstream.backtesting.run import backtest
-    from rackstream.config_files import read_text
+    from rackstream.files.config import read_text
     from rackstream.option_names import spelled_as
 
     token = read_text(token_file).strip() if token_file else None

@@ -14,11 +14,11 @@ from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
 from rackstream.errors import ConfigurationError, InvalidInput, OutOfRange
 from rackstream.features.clusters.deal import file as deal_file
 from rackstream.formatting import utc
+from rackstream.http.limited import LimitedClient
+from rackstream.http.proxies import exempt_loopback
 from rackstream.library import values
 from rackstream.library.values import Amount, File, Time, optional
-from rackstream.limited_http import LimitedClient
 from rackstream.option_names import option, spelled_as
-from rackstream.proxies import exempt_loopback
 from rackstream.recordings.files import load_trace
 from rackstream.recordings.prometheus import MAX_RESPONSE_BYTES, Prometheus
 from rackstream.recordings.replay import PowerModel

@@ -13,8 +13,8 @@ from typing import Any
 import httpx
 
 from rackstream.errors import ChainUnavailable, WrongChain, reason_of
-from rackstream.limited_http import LimitedClient
-from rackstream.proxies import proxy_url_for
+from rackstream.http.limited import LimitedClient
+from rackstream.http.proxies import proxy_url_for
 
 CACHE_SECONDS = 0.025
 # A local node responds within milliseconds. The caller may be an event loop, for which an old time

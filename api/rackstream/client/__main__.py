@@ -22,7 +22,6 @@ from decimal import Decimal
 from itertools import islice
 from typing import Final
 
-from rackstream.body_limit import BULK_MAX_BYTES
 from rackstream.chain import deployments
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import InferencePayments
@@ -42,8 +41,9 @@ from rackstream.domain.payments.urls import root_url
 from rackstream.domain.signing.signatures import Signer
 from rackstream.errors import ChainStuck, ConfigurationError, Conflict, Malformed, RackstreamError
 from rackstream.formatting import counted, exact_dollars, short, utc
+from rackstream.http.body_limit import BULK_MAX_BYTES
+from rackstream.http.limited import LimitedClient
 from rackstream.keys import refuse_well_known
-from rackstream.limited_http import LimitedClient
 from rackstream.logs import redact_libraries
 from rackstream.service_command import load_settings, service_parser
 from rackstream.settings import ClientSettings, PayerSettings

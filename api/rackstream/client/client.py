@@ -23,7 +23,6 @@ from typing import TYPE_CHECKING, Any, Final, Self
 
 import httpx
 
-from rackstream.body_limit import BULK_MAX_BYTES
 from rackstream.client.chat import (
     CHAT_PATH,
     Answered,
@@ -55,8 +54,9 @@ from rackstream.errors import (
     reason_of,
 )
 from rackstream.formatting import price, utc
-from rackstream.limited_http import AsyncLimitedClient, LimitedClient
-from rackstream.proxies import proxy_url_for
+from rackstream.http.body_limit import BULK_MAX_BYTES
+from rackstream.http.limited import AsyncLimitedClient, LimitedClient
+from rackstream.http.proxies import proxy_url_for
 
 if TYPE_CHECKING:
     from openai import OpenAI

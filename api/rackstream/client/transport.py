@@ -23,8 +23,8 @@ from rackstream.domain.payments.x402 import (
     PaymentRequired,
 )
 from rackstream.errors import GatewayUnavailable
-from rackstream.limited_http import ACCEPTED_ENCODING, limit_body
-from rackstream.proxies import proxy_url_for
+from rackstream.http.limited import ACCEPTED_ENCODING, limit_body
+from rackstream.http.proxies import proxy_url_for
 
 _PAYMENT_REQUIRED: Final = 402
 

@@ -25,10 +25,10 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Final
 
-from rackstream.atomic_files import write_atomically
 from rackstream.chain import contract_releases
 from rackstream.chain.record import release_sources
 from rackstream.deployment.solidity_code import code_of
+from rackstream.files.atomic import write_atomically
 
 PROJECT: Final = "rackstream"
 """The project's name in `ape-config.yaml`."""

@@ -19,13 +19,13 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from rackstream.atomic_files import write_atomically
 from rackstream.chain import contract_releases
 from rackstream.chain.contract_releases import AbiEntry
 from rackstream.chain.record import release_sources
 from rackstream.chain.record.release_sources import ReleaseSources
 from rackstream.deployment.solidity_code import code_of
 from rackstream.errors import ConfigurationError
+from rackstream.files.atomic import write_atomically
 
 _SOLC: Final = ".toolchain/bin/solc"
 

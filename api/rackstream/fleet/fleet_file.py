@@ -9,13 +9,13 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
-from rackstream.atomic_files import write_atomically
-from rackstream.config_files import read_json
 from rackstream.domain.payments.model_statement import SignedModelStatement
 from rackstream.domain.payments.prices import SignedQuote
 from rackstream.domain.payments.urls import root_url
 from rackstream.domain.signing.codec import parse_uint
 from rackstream.errors import InvalidInput, Malformed, NotFound, OutOfRange
+from rackstream.files.atomic import write_atomically
+from rackstream.files.config import read_json
 from rackstream.redaction import host_of
 from rackstream.types import Address
 

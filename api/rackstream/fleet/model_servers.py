@@ -31,7 +31,7 @@ import httpx
 
 from rackstream.errors import ConfigurationError, Malformed, UpstreamUnavailable, reason_of
 from rackstream.fleet.fleet_file import DEFAULT_SLOTS, Server, server_url
-from rackstream.limited_http import AsyncLimitedClient
+from rackstream.http.limited import AsyncLimitedClient
 from rackstream.redaction import host_of
 
 Ask = Callable[[str, bytes | None], Awaitable[tuple[int, object]]]

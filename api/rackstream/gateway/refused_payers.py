@@ -9,9 +9,9 @@ from typing import Final
 
 import structlog
 
-from rackstream.config_files import read_text, version_of
 from rackstream.domain.signing.codec import parse_address
 from rackstream.errors import ConfigurationError, InvalidInput
+from rackstream.files.config import read_text, version_of
 from rackstream.gateway.errors import PayerRefused
 from rackstream.types import Address
 

@@ -31,15 +31,16 @@ from typing import IO, Any, Final, cast
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
-from rackstream.atomic_files import set_aside
 from rackstream.chain import deployments
 from rackstream.chain.contracts import InferencePayments
 from rackstream.chain.platform import Platform
 from rackstream.chain.record import directory
 from rackstream.chain.scanning import event_cache
-from rackstream.config_files import is_damaged_json, read_text, sha256_of
 from rackstream.domain.signing.signatures import Signer
 from rackstream.errors import ConfigurationError
+from rackstream.files.atomic import set_aside
+from rackstream.files.config import is_damaged_json, read_text, sha256_of
+from rackstream.files.ownership import acted_for, acting_for, give, make_folder, owner_for
 from rackstream.formatting import price, utc
 from rackstream.hosting import environment, programs
 from rackstream.hosting.checks.damage import WHOLE_BACKUP_FILE, check_damage, note_lacking_files
@@ -67,7 +68,6 @@ from rackstream.hosting.scaffold import add_profile
 from rackstream.hosting.serve import paused
 from rackstream.kit.cli import accounts
 from rackstream.kit.cli.connection import open_platform
-from rackstream.ownership import acted_for, acting_for, give, make_folder, owner_for
 from rackstream.types import Address
 
 PASSWORD_FILE: Final = "keys/backup.password"  # noqa: S105

@@ -15,7 +15,6 @@ from pydantic.alias_generators import to_camel
 from rackstream.chain import deployments
 from rackstream.chain.platform import Platform
 from rackstream.chain.record.directory import PLATFORM_FILE_PATH, Directory
-from rackstream.config_files import Problems, as_table, check_keys, read_table, refuse, text_in
 from rackstream.domain.amounts import parse_millionths
 from rackstream.domain.payments.prices import Price
 from rackstream.domain.signing.announcements import parse_public_url
@@ -25,6 +24,7 @@ from rackstream.errors import ConfigurationError, InvalidInput, Malformed
 from rackstream.features.clusters import cluster_file, gpu_manifests
 from rackstream.features.clusters.cluster_file import ClusterFile
 from rackstream.features.platform.rollout import ROLES
+from rackstream.files.config import Problems, as_table, check_keys, read_table, refuse, text_in
 from rackstream.fleet.fleet_file import (
     parse_image_tokens,
     parse_images,

@@ -15,8 +15,8 @@ from typing import Final
 
 import click
 
-from rackstream.config_files import read_text
 from rackstream.errors import InvalidInput
+from rackstream.files.config import read_text
 from rackstream.kit.cli.nouns import SHELL_VARIABLES
 
 FILE: Final = "rackstream.env"

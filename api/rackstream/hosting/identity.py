@@ -8,8 +8,8 @@ from pathlib import Path
 from typing import Any
 
 from rackstream.chain import deployments
-from rackstream.config_files import read_table
 from rackstream.errors import ConfigurationError, InvalidInput
+from rackstream.files.config import read_table
 from rackstream.hosting.config import NODE_ACCOUNT, OWN_PLATFORM
 from rackstream.hosting.keystores import find_address
 from rackstream.types import Address

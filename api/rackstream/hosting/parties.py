@@ -25,6 +25,7 @@ from rackstream.features.reporters.bonds import BondReader, Bonds
 from rackstream.features.reporters.messages import describe_short_bonds
 from rackstream.features.reporters.reader import Operator, read_operator, read_set
 from rackstream.features.shares import applying
+from rackstream.files.ownership import make_file
 from rackstream.formatting import UNIT, price, utc
 from rackstream.hosting.config import Config
 from rackstream.hosting.gpus import repairs
@@ -32,7 +33,6 @@ from rackstream.hosting.gpus.gpu_changes import ChangedList
 from rackstream.hosting.keystores import keystore_of
 from rackstream.kit.cli.accounts import address_in, find_signer
 from rackstream.kit.cli.run import Run
-from rackstream.ownership import make_file
 from rackstream.types import Address
 
 NOT_LIVE: Final = (ClusterStatus.PROPOSED, ClusterStatus.FUNDING)

@@ -15,8 +15,8 @@ from contextlib import AbstractContextManager, suppress
 from pathlib import Path
 from typing import Final
 
-from rackstream import ownership
-from rackstream.ownership import Owner
+from rackstream.files import ownership
+from rackstream.files.ownership import Owner
 
 DATABASE: Final = "var/postgres"
 

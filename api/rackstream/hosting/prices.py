@@ -7,19 +7,19 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from typing import Any, Final, NamedTuple
 
-from rackstream.config_files import read_text
 from rackstream.domain.attestation.promise import split_name
 from rackstream.domain.payments.prices import Quote, SignedQuote
 from rackstream.errors import BadSignature, Incoherent, NotFound, UpstreamUnavailable
 from rackstream.features.payments.plans import quote_message, quote_start
 from rackstream.features.payments.reader import find_model
+from rackstream.files.config import read_text
+from rackstream.files.ownership import make_folder
 from rackstream.fleet import fleet_file
 from rackstream.fleet.fleet_file import Server
 from rackstream.fleet.model_servers import ModelServer, discover
 from rackstream.formatting import price
 from rackstream.hosting.config import Config, Sale
 from rackstream.kit.cli.run import Run
-from rackstream.ownership import make_folder
 from rackstream.redaction import host_of
 from rackstream.types import DAY_SECONDS, YEAR_SECONDS, Address, ClusterId
 

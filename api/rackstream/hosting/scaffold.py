@@ -19,7 +19,6 @@ from pydantic.alias_generators import to_camel
 from rackstream.chain import deployments, roles
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.views import text_of
-from rackstream.config_files import read_table, read_text
 from rackstream.domain.attestation.promise import split_name
 from rackstream.domain.signing.announcements import parse_public_url
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
@@ -31,6 +30,7 @@ from rackstream.features.clusters.template import cluster_lines, line, self_cont
 from rackstream.features.platform.joining import join
 from rackstream.features.platform.reader import members_of
 from rackstream.features.platform.rollout import ROLES
+from rackstream.files.config import read_table, read_text
 from rackstream.fleet.model_servers import ModelServer, discover
 from rackstream.formatting import coins, counted, price
 from rackstream.hosting import config, gas, hardware

@@ -9,8 +9,8 @@ from typing import Final
 import httpx
 
 from rackstream.deadline import Deadline
+from rackstream.http.limited import AsyncLimitedClient
 from rackstream.kit.processes import Program
-from rackstream.limited_http import AsyncLimitedClient
 
 FROZEN_SECONDS: Final = 45.0
 

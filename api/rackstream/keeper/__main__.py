@@ -20,10 +20,10 @@ import httpx
 
 from rackstream.chain import deployments
 from rackstream.chain.platform import Platform
+from rackstream.http.limited import AsyncLimitedClient
 from rackstream.keeper.app import create_app
 from rackstream.keeper.keeper import Keeper
 from rackstream.keeper.planned_gas import planned_day
-from rackstream.limited_http import AsyncLimitedClient
 from rackstream.service.preflight import chain, host
 from rackstream.service.preflight.findings import Finding, good, noted, report, run_steps, unchecked
 from rackstream.service.web import request_log

@@ -33,12 +33,12 @@ from rackstream.domain.signing.hashing import keccak256
 from rackstream.domain.signing.signatures import Signer
 from rackstream.errors import ChainError, Unavailable
 from rackstream.features.income.tasks import DISTRIBUTION_PURPOSES
+from rackstream.http.limited import AsyncLimitedClient
 from rackstream.keeper.budget import Budget, Capacity
 from rackstream.keeper.finders import task_finders
 from rackstream.keeper.metrics import Metrics
 from rackstream.keeper.planned_gas import planned_day
 from rackstream.kit.tasks import Task, TaskContext, TaskFinder
-from rackstream.limited_http import AsyncLimitedClient
 from rackstream.service.lifecycle import Loop
 from rackstream.service.runtime import Runtime
 from rackstream.service.transactions.gas_cost import gas_price

@@ -11,7 +11,7 @@ from typing import Final
 import httpx
 
 from rackstream.errors import InvalidInput
-from rackstream.limited_http import AsyncLimitedClient
+from rackstream.http.limited import AsyncLimitedClient
 from rackstream.notify.recipients import recording, track_recipients
 from rackstream.redaction import redacted
 

@@ -26,7 +26,7 @@ from rackstream.domain.telemetry.epochs import EPOCH_MS, epoch_at, epoch_start
 from rackstream.domain.telemetry.reports import quorum
 from rackstream.domain.telemetry.rules import RuleSchedule
 from rackstream.errors import InvalidInput, RackstreamError, Unavailable
-from rackstream.limited_http import AsyncLimitedClient
+from rackstream.http.limited import AsyncLimitedClient
 from rackstream.oracle.monitoring.health import MAX_CLOCK_LAG_SECONDS
 from rackstream.oracle.onchain.planned_gas import planned_day
 from rackstream.oracle.peers.client import Peer

@@ -11,8 +11,8 @@ from typing import Any, Final, NamedTuple
 import httpx
 from pydantic_core import from_json
 
-from rackstream.config_files import read_text
 from rackstream.errors import Malformed, SourceUnavailable
+from rackstream.files.config import read_text
 from rackstream.redaction import host_of
 from rackstream.types import MAX_GPUS
 

@@ -31,7 +31,7 @@ from rackstream.domain.signing.codec import (
 )
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.errors import Busy, Malformed, NotAuthorised, StoreUnavailable, UpstreamFault
-from rackstream.limited_http import AsyncLimitedClient
+from rackstream.http.limited import AsyncLimitedClient
 from rackstream.redaction import redacted
 from rackstream.service.web.rate_limit import Allowance
 from rackstream.store.investors.sponsored_gas import SponsoredGas, Ticket

@@ -16,7 +16,6 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
-from rackstream.atomic_files import write_atomically
 from rackstream.chain.call_program import MAX_CALLS
 from rackstream.chain.contracts import totals
 from rackstream.chain.platform import Platform
@@ -25,6 +24,7 @@ from rackstream.concurrency import map_concurrently
 from rackstream.errors import NotFound
 from rackstream.features.portfolios.ledger import EntryKind
 from rackstream.features.portfolios.rates import DailyRates
+from rackstream.files.atomic import write_atomically
 from rackstream.formatting import abridged, counted, csv_text
 from rackstream.kit.progress import Progress
 from rackstream.statement.files import write

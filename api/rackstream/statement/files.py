@@ -15,9 +15,9 @@ from decimal import Decimal
 from pathlib import Path
 from typing import IO, Any, Final
 
-from rackstream.atomic_files import write_export
 from rackstream.errors import Malformed
 from rackstream.features.portfolios.rates import MISSING
+from rackstream.files.atomic import write_export
 from rackstream.formatting import csv_text
 from rackstream.statement.income_statement import IncomeStatement
 from rackstream.statement.tables import CONVERTED, OPTIONAL, RECONCILING, Row, tables_of

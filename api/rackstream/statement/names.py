@@ -7,9 +7,9 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
-from rackstream.config_files import UNDECODED
 from rackstream.errors import TableRefused
 from rackstream.features.shares.wallet_lists import WALLET, BadRows, FindSigner, wallet_rows
+from rackstream.files.config import UNDECODED
 from rackstream.formatting import one_line
 from rackstream.tables.columns import Column
 from rackstream.tables.files import table_lines

@@ -8,8 +8,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
-from rackstream.config_files import UNDECODED
 from rackstream.errors import TableRefused
+from rackstream.files.config import UNDECODED
 from rackstream.tables.columns import Column, HeaderCells, Place
 from rackstream.tables.layout import Layout
 

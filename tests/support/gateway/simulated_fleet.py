@@ -24,7 +24,7 @@ from rackstream.gateway.inference.router import Router
 from rackstream.gateway.inference.slots import Slots
 from rackstream.gateway.inference.upstream import Upstream, Upstreams
 from rackstream.gateway.metrics import Metrics
-from rackstream.http_client import NotConnected, Response, ServerDisconnected
+from rackstream.http.pool import NotConnected, Response, ServerDisconnected
 from rackstream.types import ClusterId
 from tests.support.clock import ManualClock
 from tests.unit.gateway.test_fleet import FIRST, OPERATOR, fleet, served_model

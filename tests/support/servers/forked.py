@@ -23,8 +23,8 @@ from multiprocessing.context import ForkServerContext
 from pathlib import Path
 from typing import Any
 
+from rackstream.http.tls import tls_context
 from rackstream.kit.processes import Program
-from rackstream.tls import tls_context
 
 
 class ForkedProgram(Program):

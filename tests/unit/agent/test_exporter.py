@@ -12,7 +12,7 @@ import pytest
 from rackstream.agent.sources.dcgm import parse_dcgm
 from rackstream.agent.sources.exporter import ExporterMeter, addresses_of
 from rackstream.errors import ConfigurationError, SourceUnavailable
-from rackstream.limited_http import AsyncLimitedClient
+from rackstream.http.limited import AsyncLimitedClient
 from tests.unit.agent.test_dcgm import EXPORTER_OUTPUT, output_without
 
 URL = "http://node-7:9400/metrics"

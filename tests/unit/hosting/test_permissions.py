@@ -13,10 +13,10 @@ from pathlib import Path
 
 import pytest
 
-from rackstream import ownership
-from rackstream.atomic_files import write_atomically
 from rackstream.chain.record import directory
 from rackstream.errors import RackstreamError
+from rackstream.files import ownership
+from rackstream.files.atomic import write_atomically
 from rackstream.hosting import config, permissions, programs
 from rackstream.hosting.checks import damage
 from rackstream.hosting.keystores import ensure_key

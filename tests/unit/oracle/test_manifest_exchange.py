@@ -10,7 +10,7 @@ import pytest
 
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
 from rackstream.domain.telemetry.gpu_table import GpuTable
-from rackstream.limited_http import AsyncLimitedClient
+from rackstream.http.limited import AsyncLimitedClient
 from rackstream.oracle.peers.client import Peer
 from rackstream.oracle.samples.manifest_exchange import ManifestExchange
 from rackstream.oracle.samples.manifests import Manifests

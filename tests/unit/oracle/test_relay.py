@@ -5,7 +5,7 @@ import asyncio
 import httpx
 
 from rackstream.concurrency import cancel
-from rackstream.limited_http import AsyncLimitedClient
+from rackstream.http.limited import AsyncLimitedClient
 from rackstream.oracle.relay import Relay, create_relay_app
 
 

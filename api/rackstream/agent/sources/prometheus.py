@@ -19,7 +19,7 @@ from rackstream.agent.sources import dcgm
 from rackstream.agent.sources.exporter import ExporterMeter, Metric, convert
 from rackstream.agent.sources.meter import ONE_OFF_SECONDS, Readings
 from rackstream.errors import SourceUnavailable
-from rackstream.limited_http import at_most
+from rackstream.http.limited import at_most
 from rackstream.recordings.gpu_metrics import BUSY, model_of, name_pattern, uuid_of
 from rackstream.recordings.prometheus import (
     LATE_INTERVALS,

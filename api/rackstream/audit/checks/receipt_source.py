@@ -23,8 +23,6 @@ import httpx
 
 from rackstream.audit.checks.charges import KeyChannel, KnownReceipt
 from rackstream.audit.checks.download_errors import describe_failure
-from rackstream.body_limit import BULK_MAX_BYTES
-from rackstream.config_files import read_json
 from rackstream.domain.payments.gateway_account import ACCOUNT_PATHS, account_in
 from rackstream.domain.payments.published_batches import PublishedBatch
 from rackstream.domain.payments.receipts import Receipt
@@ -33,7 +31,9 @@ from rackstream.domain.revenue.payment_trace import ProvenReceipt
 from rackstream.domain.signing.codec import parse_digest, parse_json, to_hex
 from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.errors import InvalidInput, Malformed, NotFound, RackstreamError, reason_of
-from rackstream.limited_http import AsyncLimitedClient
+from rackstream.files.config import read_json
+from rackstream.http.body_limit import BULK_MAX_BYTES
+from rackstream.http.limited import AsyncLimitedClient
 from rackstream.redaction import host_of
 from rackstream.types import Address, Digest
 

@@ -25,7 +25,6 @@ import httpx
 
 from rackstream.archive.files import Archive, gpus_name, proposal_name
 from rackstream.audit.checks.download_errors import describe_failure
-from rackstream.body_limit import BULK_MAX_BYTES
 from rackstream.domain.signing.codec import parse_digest, parse_json, parse_list, parse_uint, to_hex
 from rackstream.domain.telemetry.manifest_pages import parse_whole
 from rackstream.domain.telemetry.shards import parse_shard_roots
@@ -37,7 +36,8 @@ from rackstream.errors import (
     NotFound,
     reason_of,
 )
-from rackstream.limited_http import AsyncLimitedClient
+from rackstream.http.body_limit import BULK_MAX_BYTES
+from rackstream.http.limited import AsyncLimitedClient
 from rackstream.redaction import host_of
 from rackstream.types import UINT32_MAX, ClusterId, Digest, Epoch
 

@@ -11,9 +11,9 @@ import re
 from pathlib import Path
 from typing import Final
 
-from rackstream.atomic_files import write_atomically
 from rackstream.chain.client import ChainClient
 from rackstream.domain.signing.codec import to_hex
+from rackstream.files.atomic import write_atomically
 from rackstream.types import LOCAL_CHAIN_ID
 
 FILE_NAME: Final = f"{LOCAL_CHAIN_ID}.mark"

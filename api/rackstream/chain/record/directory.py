@@ -25,7 +25,6 @@ import httpx
 import structlog
 from platformdirs import user_data_path
 
-from rackstream.atomic_files import write_atomically
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import Authority, MetricsOracle
 from rackstream.chain.record.downloads import download, require_safe
@@ -44,8 +43,9 @@ from rackstream.errors import (
     RackstreamError,
     reason_of,
 )
-from rackstream.limited_http import AsyncLimitedClient
-from rackstream.ownership import acted_for, make_folder
+from rackstream.files.atomic import write_atomically
+from rackstream.files.ownership import acted_for, make_folder
+from rackstream.http.limited import AsyncLimitedClient
 from rackstream.redaction import host_of
 from rackstream.types import Address
 

@@ -11,7 +11,7 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Final
 
-from rackstream.atomic_files import write_atomically
+from rackstream.files.atomic import write_atomically
 from rackstream.types import LOCAL_CHAIN_ID
 
 FILE_NAME: Final = f"{LOCAL_CHAIN_ID}.urls"

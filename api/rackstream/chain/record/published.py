@@ -30,7 +30,7 @@ from rackstream.chain.platform import Platform
 from rackstream.chain.record import downloads
 from rackstream.chain.record.verification import RecordMismatch, findings
 from rackstream.errors import ConfigurationError, DeploymentMalformed, DeploymentMissing, reason_of
-from rackstream.limited_http import ResponseTooLarge
+from rackstream.http.limited import ResponseTooLarge
 from rackstream.option_names import option
 from rackstream.redaction import host_of
 

@@ -67,12 +67,12 @@ from rackstream.domain.revenue.payment_trace import PaymentTrace
 from rackstream.errors import TableRefused
 from rackstream.formatting import dollars, percent
 from rackstream.hosting.postgres import Postgres
+from rackstream.http.limited import AsyncLimitedClient
 from rackstream.kit.processes import (
     Supervisor,
     free_ports,
     run_stopped_by_signals,
 )
-from rackstream.limited_http import AsyncLimitedClient
 from rackstream.recordings.files import load_llm_trace, save_parsed
 from rackstream.recordings.gpu_trace import Trace
 from rackstream.tables.layout import NO_LAYOUT, Layout

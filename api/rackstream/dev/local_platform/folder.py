@@ -11,13 +11,13 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from rackstream.atomic_files import write_atomically
 from rackstream.chain import deployments
-from rackstream.config_files import is_damaged_json
 from rackstream.deployment.ape_project import DEFAULTS
 from rackstream.dev.localnet.anvil import newest_block
 from rackstream.dev.localnet.workspace import Workspace, clear
 from rackstream.errors import ConfigurationError
+from rackstream.files.atomic import write_atomically
+from rackstream.files.config import is_damaged_json
 from rackstream.types import LOCAL_CHAIN_ID
 
 _MARK: Final = (

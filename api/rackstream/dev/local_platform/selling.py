@@ -26,9 +26,9 @@ from rackstream.features.payments.messages import royalty
 from rackstream.features.payments.reader import find_model
 from rackstream.fleet import fleet_file
 from rackstream.fleet.model_servers import Kind, discover
+from rackstream.http.limited import LimitedClient
 from rackstream.kit.local_node import give_gas
 from rackstream.kit.processes import ProcessFailure
-from rackstream.limited_http import LimitedClient
 from rackstream.types import Address, ClusterId
 
 _CUSTOMER: Final = dev_accounts.CUSTOMERS[0]

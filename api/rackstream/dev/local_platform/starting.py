@@ -12,7 +12,7 @@ from rackstream.chain.networks import require_http
 from rackstream.dev.local_platform.host import Host
 from rackstream.dev.local_platform.options import Options
 from rackstream.errors import ConfigurationError, OutOfRange
-from rackstream.proxies import exempt_loopback
+from rackstream.http.proxies import exempt_loopback
 
 if TYPE_CHECKING:
     from rackstream.dev.local_platform.client import LocalPlatform

@@ -15,7 +15,6 @@ from tempfile import TemporaryDirectory
 from typing import Final, TypeVar
 
 from rackstream.agent import push_route
-from rackstream.atomic_files import write_atomically
 from rackstream.chain import deployments
 from rackstream.chain.record import chain_mark, local_urls
 from rackstream.chain.record.local_urls import LocalUrls
@@ -46,6 +45,7 @@ from rackstream.domain.payments.prices import Price
 from rackstream.errors import ConfigurationError, Conflict, NotFound, OutOfRange, RackstreamError
 from rackstream.features.platform.plans import make_minter
 from rackstream.features.shortcuts.instalments import release_due
+from rackstream.files.atomic import write_atomically
 from rackstream.hosting.postgres import Postgres
 from rackstream.kit.cli.connection import Connection
 from rackstream.kit.processes import (

@@ -18,7 +18,7 @@ from operator import itemgetter
 from pathlib import Path
 from typing import Any
 
-from rackstream.atomic_files import write_atomically
+from rackstream.files.atomic import write_atomically
 from rackstream.kit.processes import ProcessFailure, Program, service_environment
 
 HOST = "127.0.0.1"

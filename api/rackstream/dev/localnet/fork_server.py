@@ -21,8 +21,8 @@ import numpy as np
 
 from rackstream.chain.abi import contract_abi, raw_abis
 from rackstream.domain.signing.hash_arrays import MIN_VECTORISED, keccak256_array
+from rackstream.http.tls import tls_context
 from rackstream.kit.processes import end_with_parent, name_process
-from rackstream.tls import tls_context
 
 _GC_THRESHOLD = 20_000
 

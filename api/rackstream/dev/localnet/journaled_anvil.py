@@ -20,8 +20,8 @@ from pathlib import Path
 from types import MappingProxyType
 from typing import Any, Final, TypedDict
 
-from rackstream.atomic_files import write_atomically
 from rackstream.dev.localnet.anvil import Anvil, NodeGone, RpcRefused, rpc, rpc_batch
+from rackstream.files.atomic import write_atomically
 from rackstream.kit.processes import ProcessFailure, free_ports
 
 _KEPT_STATES: Final = 128

@@ -18,7 +18,6 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any
 
-from rackstream.atomic_files import write_atomically
 from rackstream.chain import deployments
 from rackstream.chain.abi import released_abis
 from rackstream.chain.contract_releases import finished, newest_name
@@ -28,6 +27,7 @@ from rackstream.dev.localnet.workspace import Workspace, clear
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.errors import RackstreamError
+from rackstream.files.atomic import write_atomically
 from rackstream.kit.processes import ProcessFailure
 from rackstream.types import LOCAL_CHAIN_ID
 

@@ -30,6 +30,7 @@ from rackstream.dev.localnet.workspace import Workspace
 from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.errors import RackstreamError
 from rackstream.features.clusters import gpu_manifests
+from rackstream.http.limited import LimitedClient
 from rackstream.kit.processes import (
     ProcessFailure,
     Program,
@@ -38,7 +39,6 @@ from rackstream.kit.processes import (
     is_answering,
     service_environment,
 )
-from rackstream.limited_http import LimitedClient
 from rackstream.types import LOCAL_CHAIN_ID
 
 HOST = "127.0.0.1"

@@ -58,9 +58,9 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final
 
-from rackstream.config_files import as_table, check_keys, read_table, text_in
 from rackstream.dev.scenario.plan import LifePlan, LoanPlan, Outage, Refinancing, RentFrom
 from rackstream.errors import InvalidInput, Malformed
+from rackstream.files.config import as_table, check_keys, read_table, text_in
 from rackstream.kit.units import (
     BARE_PERCENT,
     COUNT,

@@ -15,15 +15,6 @@ from pathlib import Path
 from typing import Any, Final
 
 from rackstream.chain.views import ClusterSpec, cluster_spec, text_of, word_of
-from rackstream.config_files import (
-    Problems,
-    as_table,
-    check_keys,
-    read_json,
-    read_table,
-    sha256_of,
-    text_in,
-)
 from rackstream.domain.amounts import parse_millionths
 from rackstream.domain.attestation.promise import check_chips, split_name
 from rackstream.domain.signing.codec import parse_address, parse_digest, parse_uint, to_hex
@@ -46,6 +37,15 @@ from rackstream.features.clusters.outlook import (
     with_claim,
 )
 from rackstream.features.clusters.terms import IDLE_POWER, SPEC_TERMS, parse_flag
+from rackstream.files.config import (
+    Problems,
+    as_table,
+    check_keys,
+    read_json,
+    read_table,
+    sha256_of,
+    text_in,
+)
 from rackstream.formatting import UNIT, is_formula, price, share_count, shares
 from rackstream.types import MAX_GPUS, ZERO_DIGEST, Address, Digest
 

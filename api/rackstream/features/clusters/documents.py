@@ -16,10 +16,10 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Final
 
-from rackstream.config_files import sha256_of
 from rackstream.domain.signing.hashing import hash_leaf
 from rackstream.domain.signing.merkle import MerkleTree
 from rackstream.errors import Malformed
+from rackstream.files.config import sha256_of
 
 MAX_BYTES: Final = 64 * 2**20
 

@@ -11,15 +11,15 @@ from typing import Any, Final
 
 import httpx
 
-from rackstream.atomic_files import write_atomically
-from rackstream.body_limit import BULK_MAX_BYTES
-from rackstream.config_files import read_json
 from rackstream.domain.signing.codec import parse_object
 from rackstream.domain.telemetry.gpu_set import MAX_MANIFEST_BYTES, GpuRecord, GpuSet
 from rackstream.domain.telemetry.gpu_table import PAGE_GPUS
 from rackstream.domain.telemetry.manifest_pages import Difference, parse_served_page, proven_pages
 from rackstream.errors import Incoherent, InvalidInput, PeerUnavailable, UnknownCluster, reason_of
-from rackstream.limited_http import LimitedClient
+from rackstream.files.atomic import write_atomically
+from rackstream.files.config import read_json
+from rackstream.http.body_limit import BULK_MAX_BYTES
+from rackstream.http.limited import LimitedClient
 from rackstream.redaction import host_of
 from rackstream.types import ClusterId
 

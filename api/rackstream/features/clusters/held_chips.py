@@ -9,7 +9,7 @@ import httpx
 from rackstream.domain.attestation.promise import split_name
 from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.errors import Conflict, PeerUnavailable, reason_of
-from rackstream.limited_http import LimitedClient
+from rackstream.http.limited import LimitedClient
 from rackstream.redaction import host_of
 
 _ASKED: Final = 256

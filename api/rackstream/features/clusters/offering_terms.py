@@ -15,7 +15,6 @@ from functools import lru_cache
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from rackstream.config_files import Problems, check_keys, sha256_of
 from rackstream.countries import country_names, parse_country
 from rackstream.domain.amounts import parse_millionths
 from rackstream.domain.revenue.financing_limits import MAX_LOANS
@@ -33,6 +32,7 @@ from rackstream.features.clusters.terms import (
     keys_of,
     parse_flag,
 )
+from rackstream.files.config import Problems, check_keys, sha256_of
 from rackstream.formatting import (
     UNIT,
     counted,

@@ -7,10 +7,10 @@ from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path
 
-from rackstream.config_files import MAX_BYTES, read_text
 from rackstream.domain.signing.codec import gpu_id_of
 from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.errors import Malformed
+from rackstream.files.config import MAX_BYTES, read_text
 
 
 def read(path: Path) -> list[tuple[str, str]]:

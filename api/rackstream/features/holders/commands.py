@@ -76,9 +76,9 @@ async def list_holders(run: Run, cluster_id: int, at: int | None, path: Path | N
     Today's register also has each holder's admission and unclaimed money, and includes former
     holders who are still owed money. The table shows the 50 largest; --csv and --json have all.
     """
-    from rackstream.atomic_files import write_atomically
     from rackstream.features.holders import tables
     from rackstream.features.holders.schemas import ListedHolder
+    from rackstream.files.atomic import write_atomically
 
     reader = await _reader(run, cluster_id)
     register = await (reader.today() if at is None else reader.at(at))

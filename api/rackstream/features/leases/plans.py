@@ -34,7 +34,7 @@ from rackstream.features.leases.risks import (
 from rackstream.features.platform.known_issues import recovers_leases
 from rackstream.features.shares.payment_risks import PaymentRisks
 from rackstream.formatting import counted, percent, price, utc
-from rackstream.limited_http import AsyncLimitedClient
+from rackstream.http.limited import AsyncLimitedClient
 from rackstream.option_names import option
 from rackstream.types import (
     BPS,

@@ -11,9 +11,9 @@ from typing import Final
 
 from pydantic import Field
 
-from rackstream.atomic_files import write_atomically
 from rackstream.domain.revenue.outlook.accounts import MonthAccounts
 from rackstream.errors import ConfigurationError
+from rackstream.files.atomic import write_atomically
 from rackstream.formatting import utc
 from rackstream.schemas import BigInteger, Row, SignedInteger
 

@@ -12,7 +12,6 @@ from rackstream.chain.contracts import InferencePayments
 from rackstream.chain.plan import Plan, Step, Summary, unrepeated
 from rackstream.chain.platform import InsufficientFunds, Platform
 from rackstream.chain.sending.deposits import describe_same_deposit
-from rackstream.config_files import check_keys
 from rackstream.domain.payments.model_statement import ModelStatement
 from rackstream.domain.payments.prices import Quote, gateway_domain
 from rackstream.domain.signing.codec import to_hex
@@ -20,6 +19,7 @@ from rackstream.domain.signing.eip712 import TypedMessage
 from rackstream.errors import Conflict, Malformed
 from rackstream.features.payments.messages import royalty
 from rackstream.features.payments.reader import Sweep, read_model, read_sessions
+from rackstream.files.config import check_keys
 from rackstream.formatting import duration, price, utc
 from rackstream.types import ZERO_DIGEST, Address
 

@@ -6,13 +6,13 @@ from pathlib import Path
 
 import httpx
 
-from rackstream.body_limit import BULK_MAX_BYTES
-from rackstream.config_files import read_json
 from rackstream.domain.payments.receipts import parse_receipt_id
 from rackstream.domain.payments.urls import root_url
 from rackstream.domain.revenue.payment_trace import ProvenReceipt
 from rackstream.errors import Incoherent, InvalidInput, NotFound, reason_of
-from rackstream.limited_http import LimitedClient
+from rackstream.files.config import read_json
+from rackstream.http.body_limit import BULK_MAX_BYTES
+from rackstream.http.limited import LimitedClient
 
 
 def fetch_receipt(url: str, receipt_id: str) -> ProvenReceipt:

@@ -356,8 +356,8 @@ async def prove_equivocation(run: Run, evidence: Path) -> None:
 
     FILE holds the proof as JSON. Copy one entry from any reporter's GET /v1/equivocations.
     """
-    from rackstream.config_files import read_text
     from rackstream.features.reporters.plans import disputes
+    from rackstream.files.config import read_text
 
     entry = read_text(evidence).encode()
     sent = await run.send(await disputes.prove_equivocation(run.platform, run.address, entry))

@@ -17,7 +17,6 @@ from typing import Any, NamedTuple
 
 import httpx
 
-from rackstream.body_limit import BULK_MAX_BYTES
 from rackstream.chain.contracts import ZERO_ADDRESS
 from rackstream.chain.platform import Platform
 from rackstream.domain.signing.codec import parse_digest, parse_hex, parse_uint, to_hex
@@ -28,7 +27,8 @@ from rackstream.errors import InvalidInput, Malformed, NotFound, reason_of
 from rackstream.features.reporters import posted_reports
 from rackstream.features.reporters.figures import describe_figures
 from rackstream.formatting import percent
-from rackstream.limited_http import AsyncLimitedClient
+from rackstream.http.body_limit import BULK_MAX_BYTES
+from rackstream.http.limited import AsyncLimitedClient
 from rackstream.types import UINT32_MAX, UINT256_MAX, ClusterId, Digest
 
 

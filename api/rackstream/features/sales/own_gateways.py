@@ -5,9 +5,9 @@ from __future__ import annotations
 from contextlib import suppress
 from pathlib import Path
 
-from rackstream.atomic_files import write_atomically
 from rackstream.chain.platform import Platform
 from rackstream.chain.record import directory
+from rackstream.files.atomic import write_atomically
 from rackstream.kit.local_node import local_system
 from rackstream.kit.processes import is_answering
 

@@ -16,8 +16,8 @@ from rackstream.errors import ConfigurationError, Conflict, Malformed, PeerUnava
 from rackstream.features.platform.joining import directory_of
 from rackstream.features.platform.reader import members_of
 from rackstream.features.shares.contract import InvestorClass
+from rackstream.http.limited import AsyncLimitedClient
 from rackstream.kit.cli.connection import Connection
-from rackstream.limited_http import AsyncLimitedClient
 from rackstream.redaction import host_of
 from rackstream.types import Address
 

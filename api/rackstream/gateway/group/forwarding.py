@@ -28,7 +28,7 @@ from rackstream.gateway.group.membership import Membership
 from rackstream.gateway.inference.request import MAX_BODY_BYTES, OTHER_RERANK_PATHS, Endpoint
 from rackstream.gateway.payment_methods import channel_payer
 from rackstream.gateway.rejections import rejection
-from rackstream.http_client import ServerDisconnected
+from rackstream.http.pool import ServerDisconnected
 from rackstream.service.web.openapi import read_body
 from rackstream.service.web.server import CLOSED, UPGRADE
 from rackstream.store.processes import LEAD, partition_of

@@ -18,7 +18,7 @@ from rackstream.gateway.group.link import (
     Link,
     headers_of,
 )
-from rackstream.http_client import NotConnected, Origin, ServerDisconnected
+from rackstream.http.pool import NotConnected, Origin, ServerDisconnected
 from rackstream.service.web.server import CLOSED
 
 

@@ -10,7 +10,7 @@ from typing import Final
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.domain.signing.signatures import Signer
 from rackstream.gateway.group.outgoing_link import OutgoingLink
-from rackstream.http_client import NotConnected, Origin
+from rackstream.http.pool import NotConnected, Origin
 
 _CONNECT_SECONDS: Final = 3.0
 

@@ -33,7 +33,6 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from rackstream.config_files import OnMistake, check_keys, read_json, read_text, refuse
 from rackstream.domain.payments.model_statement import SignedModelStatement
 from rackstream.domain.payments.prices import Price, Quote, SignedQuote
 from rackstream.domain.payments.tokenizer import count_tokens
@@ -47,6 +46,7 @@ from rackstream.errors import (
     NotFound,
     UpstreamUnavailable,
 )
+from rackstream.files.config import OnMistake, check_keys, read_json, read_text, refuse
 from rackstream.fleet.fleet_file import (
     DEFAULT_IMAGE_TOKENS,
     parse_image_tokens,

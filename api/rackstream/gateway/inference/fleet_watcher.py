@@ -9,9 +9,9 @@ from typing import Final
 
 import structlog
 
-from rackstream.config_files import version_of
 from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.errors import ConfigurationError, InvalidInput
+from rackstream.files.config import version_of
 from rackstream.gateway.inference.fleet import Fleet, load_fleet
 
 _log = structlog.get_logger(__name__)

@@ -33,7 +33,7 @@ from rackstream.gateway.preflight import fleet as check_fleet
 from rackstream.gateway.preflight import stablecoin
 from rackstream.gateway.preflight.weights import weights
 from rackstream.gateway.refused_payers import read_payers
-from rackstream.limited_http import AsyncLimitedClient
+from rackstream.http.limited import AsyncLimitedClient
 from rackstream.service.preflight import chain, host
 from rackstream.service.preflight.findings import Finding, Verdict, bad, good, noted, run_steps
 from rackstream.service.transactions.gas_cost import GasCost

@@ -28,8 +28,8 @@ from rackstream.hosting.config import Config
 from rackstream.hosting.gpus import repairs
 from rackstream.hosting.keystores import keystore_of
 from rackstream.hosting.parties import reporter_set_steps
+from rackstream.http.limited import AsyncLimitedClient
 from rackstream.kit.cli.accounts import address_in
-from rackstream.limited_http import AsyncLimitedClient
 from rackstream.redaction import host_of, redacted
 from rackstream.service.preflight.findings import Finding, bad, good, noted, unchecked
 from rackstream.service.preflight.public_url import failure_at

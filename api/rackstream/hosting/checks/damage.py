@@ -12,8 +12,8 @@ from pathlib import Path
 from typing import Final
 
 from rackstream.chain import deployments
-from rackstream.config_files import is_damaged_json, read_table
 from rackstream.errors import ConfigurationError, InvalidInput, RackstreamError
+from rackstream.files.config import is_damaged_json, read_table
 from rackstream.hosting.checks.machine import BACKUP_FILE
 from rackstream.hosting.gas import REFILLS_FILE
 from rackstream.hosting.keystores import NEXT, OWNERS_PASSWORD, damaged_key_files, write_private

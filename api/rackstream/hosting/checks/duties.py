@@ -13,8 +13,8 @@ from rackstream.features.notices.reader import NoticeReader
 from rackstream.formatting import counted
 from rackstream.hosting import programs
 from rackstream.hosting.config import Config
+from rackstream.http.limited import AsyncLimitedClient
 from rackstream.kit.cli.accounts import find_signer
-from rackstream.limited_http import AsyncLimitedClient
 from rackstream.service.preflight.findings import Finding, good, noted, unchecked
 from rackstream.types import Address
 

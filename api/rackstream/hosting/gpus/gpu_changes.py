@@ -14,13 +14,13 @@ from dataclasses import dataclass, field, replace
 from itertools import chain
 from pathlib import Path
 
-from rackstream.config_files import read_table, read_text
 from rackstream.domain.attestation.promise import split_name
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
 from rackstream.errors import ConfigurationError, Conflict, Duplicated, NotFound, RackstreamError
 from rackstream.features.clusters import gpu_manifests
 from rackstream.features.clusters.gpu_differences import agents_of
+from rackstream.files.config import read_table, read_text
 from rackstream.formatting import counted
 from rackstream.hosting import hardware, programs
 from rackstream.hosting.config import Config

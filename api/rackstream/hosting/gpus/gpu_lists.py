@@ -24,12 +24,12 @@ from rackstream.features.clusters import gpu_manifests, spec_changes
 from rackstream.features.clusters.gpu_differences import agents_of, describe_difference
 from rackstream.features.offerings.contract import offered_by
 from rackstream.features.offerings.reader.pending_calls import PendingCallReader
+from rackstream.files.ownership import make_folder
 from rackstream.hosting import programs
 from rackstream.hosting.config import Config, read
 from rackstream.hosting.gpus.old_issuer import find_old_issuer
 from rackstream.kit.cli.accounts import address_in
 from rackstream.kit.cli.run import Run
-from rackstream.ownership import make_folder
 from rackstream.types import UINT32_MAX, Address, ClusterId
 
 RESTORED_FILE: Final = "gpus-restored"

@@ -17,13 +17,13 @@ from rackstream.chain.signer import AccountSigner
 from rackstream.errors import RackstreamError
 from rackstream.features.clusters.reader.registry import find_vehicle
 from rackstream.features.platform.reader import members_of
+from rackstream.files.ownership import make_file, make_folder
 from rackstream.formatting import coins
 from rackstream.hosting import gas
 from rackstream.hosting.config import Config
 from rackstream.hosting.keystores import REPLACED
 from rackstream.kit.cli import accounts
 from rackstream.kit.cli.run import Run
-from rackstream.ownership import make_file, make_folder
 from rackstream.types import Address
 
 FORMER_OWNERS_FILE: Final = "former-owners"

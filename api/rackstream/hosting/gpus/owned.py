@@ -10,11 +10,11 @@ from dataclasses import replace
 
 from rackstream.agent.outbox import read_cluster_id
 from rackstream.chain.views import ClusterStatus
-from rackstream.config_files import read_table
 from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.features.clusters import gpu_manifests, spec_changes, template
 from rackstream.features.offerings.owned import REGISTRAR, OwnedCluster, find
 from rackstream.features.offerings.owner_risks import find_direct_cluster, read_owner_risks
+from rackstream.files.config import read_table
 from rackstream.hosting import own_platform, successors
 from rackstream.hosting.config import Config
 from rackstream.hosting.gpus import gpu_lists, repairs

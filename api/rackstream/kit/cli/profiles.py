@@ -13,8 +13,8 @@ from typing import Final
 
 from platformdirs import user_config_path
 
-from rackstream.atomic_files import write_atomically
 from rackstream.errors import ConfigurationError
+from rackstream.files.atomic import write_atomically
 
 OF_UP: Final = "local"
 """The name of the profile that `rackstream up` writes."""

@@ -14,7 +14,7 @@ from rackstream.chain import deployments
 from rackstream.chain.deployments import DIRECTORY, Deployment
 from rackstream.chain.record import chain_mark, local_urls
 from rackstream.errors import RackstreamError
-from rackstream.limited_http import LimitedClient
+from rackstream.http.limited import LimitedClient
 from rackstream.types import LOCAL_CHAIN_ID
 
 _USUAL_ANVIL: Final = "http://127.0.0.1:8545"

@@ -7,11 +7,11 @@ import time
 from pathlib import Path
 from typing import Any
 
-from rackstream.atomic_files import write_export
 from rackstream.chain.plan import Plan
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.errors import ConfigurationError
+from rackstream.files.atomic import write_export
 from rackstream.types import Address
 
 

@@ -7,7 +7,7 @@ import json
 import httpx
 from fastapi import Request
 
-from rackstream.limited_http import AsyncLimitedClient
+from rackstream.http.limited import AsyncLimitedClient
 from rackstream.types import Address
 
 

@@ -6,7 +6,6 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
-from rackstream.config_files import Problems
 from rackstream.errors import Incoherent, InvalidInput, Oversized
 from rackstream.features.clusters import offering_terms
 from rackstream.features.clusters.deal.file import DealFile
@@ -17,6 +16,7 @@ from rackstream.features.shares.contract import TEST_COUNTRY
 from rackstream.features.shortcuts.deal_terms import DealLoan, DealTerms
 from rackstream.features.shortcuts.financing import PROSPECTUS
 from rackstream.features.shortcuts.role_play import StandIn
+from rackstream.files.config import Problems
 from rackstream.formatting import UNIT, counted, price, share_count
 from rackstream.library.creation.deal_input import subscriptions
 from rackstream.types import Address

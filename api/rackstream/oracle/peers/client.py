@@ -19,7 +19,7 @@ from rackstream.domain.signing.codec import (
 from rackstream.domain.telemetry.rules import RuleSchedule, parse_schedule
 from rackstream.domain.telemetry.shards import parse_shard_roots
 from rackstream.errors import Malformed, PeerUnavailable, ProposalRefused, reason_of
-from rackstream.limited_http import AsyncLimitedClient, at_most
+from rackstream.http.limited import AsyncLimitedClient, at_most
 from rackstream.oracle.errors import GpuSetUnknown
 from rackstream.oracle.peers.proposals import MAX_PROPOSAL_BYTES, parse_ids
 from rackstream.types import (

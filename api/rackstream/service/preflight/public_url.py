@@ -8,7 +8,7 @@ from typing import Final
 import httpx
 
 from rackstream.errors import reason_of
-from rackstream.limited_http import at_most
+from rackstream.http.limited import at_most
 
 _ROUTES: Final = {"reporter": "/readyz", "gateway": "/v1/models", "web": "/glossary"}
 """For each service, a route that every release's Caddyfile exposes."""

@@ -34,9 +34,9 @@ from rackstream.errors import (
     Unavailable,
     reason_of,
 )
-from rackstream.limited_http import AsyncLimitedClient, at_most
+from rackstream.http.limited import AsyncLimitedClient, at_most
+from rackstream.http.tls import tls_context
 from rackstream.redaction import host_of
-from rackstream.tls import tls_context
 from rackstream.types import Address, Signature
 
 _log = structlog.get_logger(__name__)

@@ -15,12 +15,12 @@ from pydantic import BaseModel, Field, ValidationError
 
 from rackstream.errors import Busy, InvalidInput, Unavailable, reason_of
 from rackstream.features.clusters.reader.blocks import ClusterReading
+from rackstream.http.limited import AsyncLimitedClient
+from rackstream.http.tls import tls_context
 from rackstream.kit.caches import Turns, cached
 from rackstream.kit.web import charts
 from rackstream.kit.web.filters import clock
-from rackstream.limited_http import AsyncLimitedClient
 from rackstream.redaction import host_of
-from rackstream.tls import tls_context
 from rackstream.types import EPOCH_SECONDS, ClusterId
 from rackstream.web.machine.hours import HOURS
 from rackstream.web.machine.node_states import download

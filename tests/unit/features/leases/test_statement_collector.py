@@ -11,7 +11,7 @@ from rackstream.domain.leases.lease_statement import LeaseStatement, leases_doma
 from rackstream.domain.signing.signatures import Signer, recover
 from rackstream.errors import NoStatement
 from rackstream.features.leases.reader.statements import StatementCollector
-from rackstream.limited_http import AsyncLimitedClient
+from rackstream.http.limited import AsyncLimitedClient
 from tests.support.features.gpu_leases import NOAH, START, answer_of, lease_of
 
 DOMAIN = leases_domain(31337, NOAH)

@@ -1,4 +1,4 @@
-"""An httpx transport built on `http_client`. It needs far less CPU time than httpx's own, but does
+"""An httpx transport built on `http.pool`. It needs far less CPU time than httpx's own, but does
 not stream responses."""
 
 from __future__ import annotations
@@ -7,10 +7,10 @@ import asyncio
 
 import httpx
 
-from rackstream.body_limit import BULK_MAX_BYTES
 from rackstream.deadline import Deadline
 from rackstream.errors import reason_of
-from rackstream.http_client import ConnectionPool, NotConnected, Origin
+from rackstream.http.body_limit import BULK_MAX_BYTES
+from rackstream.http.pool import ConnectionPool, NotConnected, Origin
 
 _TIMEOUT_SECONDS = 30.0
 _KEEP_ALIVE_SECONDS = 3.0

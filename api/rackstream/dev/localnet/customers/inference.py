@@ -38,8 +38,8 @@ from rackstream.domain.revenue.payment_trace import ProvenReceipt
 from rackstream.domain.signing.codec import parse_digest
 from rackstream.domain.signing.merkle import MerkleTree
 from rackstream.errors import Unavailable, reason_of
+from rackstream.http.limited import AsyncLimitedClient
 from rackstream.kit.processes import ProcessFailure
-from rackstream.limited_http import AsyncLimitedClient
 from rackstream.ngram.corpus import load_corpus
 from rackstream.recordings.request_trace import LlmRequest
 

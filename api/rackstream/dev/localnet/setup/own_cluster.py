@@ -9,7 +9,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from rackstream.config_files import read_text
 from rackstream.dev.localnet import dev_accounts
 from rackstream.dev.localnet.cluster_setup import spec_of
 from rackstream.dev.localnet.dev_accounts import Account
@@ -23,6 +22,7 @@ from rackstream.domain.payments.prices import Price
 from rackstream.errors import ConfigurationError, SourceUnavailable
 from rackstream.features.clusters.cluster_file import ClusterFile
 from rackstream.features.clusters.gpu_models import gpu_model_or_guess
+from rackstream.files.config import read_text
 from rackstream.fleet import fleet_file
 from rackstream.fleet.model_servers import ModelServer, discover
 from rackstream.formatting import UNIT

@@ -9,13 +9,13 @@ from typing import Any, Final
 
 from pydantic.alias_generators import to_camel
 
-from rackstream.config_files import Problems, check_keys
 from rackstream.domain.revenue.outlook.assumptions import MAX_RENT_USD6, net_of_fees_down
 from rackstream.domain.revenue.token_sales import TokenSales
 from rackstream.errors import Incoherent
 from rackstream.features.clusters.gpu_models import usual_rent_usd6
 from rackstream.features.clusters.terms import Term, keys_of
 from rackstream.features.clusters.token_terms import TOKEN_KEYS, read_token_sales
+from rackstream.files.config import Problems, check_keys
 from rackstream.formatting import UNIT
 from rackstream.kit.units import MONTHS, PER_GPU_HOUR, PERCENT
 from rackstream.types import BPS

@@ -12,7 +12,6 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final
 
-from rackstream.config_files import Problems, as_table, check_keys
 from rackstream.domain.signing.codec import parse_address
 from rackstream.errors import Incoherent
 from rackstream.features.clusters import offering_terms
@@ -26,6 +25,7 @@ from rackstream.features.clusters.terms import (
     keys_of,
 )
 from rackstream.features.clusters.token_issue import is_token_issue
+from rackstream.files.config import Problems, as_table, check_keys
 from rackstream.formatting import UNIT, counted, price
 from rackstream.kit.units import SECONDS
 from rackstream.types import DAY_SECONDS, EPOCH_SECONDS, YEAR_SECONDS, ZERO_DIGEST, Address

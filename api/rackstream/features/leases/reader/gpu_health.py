@@ -8,9 +8,9 @@ from typing import Final
 
 import httpx
 
-from rackstream.body_limit import BULK_MAX_BYTES
 from rackstream.domain.signing.codec import gpu_id_of
-from rackstream.limited_http import LimitedClient
+from rackstream.http.body_limit import BULK_MAX_BYTES
+from rackstream.http.limited import LimitedClient
 from rackstream.types import BPS, EPOCH_SECONDS, GpuId
 
 _HEALTHY_BPS: Final = 9_000

@@ -30,7 +30,7 @@ from rackstream.errors import (
     Unavailable,
     reason_of,
 )
-from rackstream.limited_http import at_most
+from rackstream.http.limited import at_most
 from rackstream.redaction import host_of
 from rackstream.types import Address, Epoch, Signature
 

@@ -6,11 +6,11 @@ from pathlib import Path
 
 from rackstream.chain.plan import NEXT_BLOCK
 from rackstream.chain.platform import Platform
-from rackstream.config_files import sha256_of
 from rackstream.errors import Incoherent, NotFound
 from rackstream.features.offerings.reader.offerings import OfferingReader, OfferingReading
 from rackstream.features.offerings.reader.vehicles import vehicle_of
 from rackstream.features.offerings.terms import Term
+from rackstream.files.config import sha256_of
 from rackstream.types import ClusterId
 
 

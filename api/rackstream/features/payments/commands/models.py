@@ -125,9 +125,9 @@ async def set_royalty(run: Run, name: str, royalty: int | None, pay_to: Address 
 @fleet_option
 async def sign_statement(run: Run, name: str, statement: Path, fleet: Path | None) -> None:
     """Sign a statement about a model's licence, training data and evaluations. FILE is JSON."""
-    from rackstream.config_files import read_json
     from rackstream.domain.payments.model_statement import SignedModelStatement
     from rackstream.features.payments import plans, reader
+    from rackstream.files.config import read_json
     from rackstream.fleet import fleet_file
 
     content = read_json(statement)

@@ -108,8 +108,8 @@ def _ask(
     """Send a request to the admission service, and print the applications that it returns."""
     import httpx
 
-    from rackstream.body_limit import BULK_MAX_BYTES
-    from rackstream.limited_http import LimitedClient
+    from rackstream.http.body_limit import BULK_MAX_BYTES
+    from rackstream.http.limited import LimitedClient
 
     url = f"{service.rstrip('/')}/v1/applications{path}"
     headers = {b"Authorization": b"Bearer " + b"".join(token_file.read_bytes().split())}

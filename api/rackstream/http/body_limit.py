@@ -1,6 +1,6 @@
 """Limits the size of an HTTP response's body, so that no server can exhaust its client's memory.
 
-`limited_http` applies the limit to httpx, and `http_client` to its own responses.
+`http.limited` applies the limit to httpx, and `http.pool` to its own responses.
 """
 
 from __future__ import annotations

@@ -21,8 +21,8 @@ from aiohappyeyeballs import start_connection
 from aiohttp.http import HttpProcessingError
 from yarl import URL
 
-from rackstream.body_limit import BodyDecoder
-from rackstream.proxies import proxy_for
+from rackstream.http.body_limit import BodyDecoder
+from rackstream.http.proxies import proxy_for
 
 # The delay before a host's next address is tried too, as RFC 8305 recommends.
 _STAGGER_SECONDS: Final = 0.25

@@ -14,8 +14,8 @@ from typing import Any, Final
 
 import httpx
 
-from rackstream.body_limit import DEFAULT_MAX_BYTES, BodyDamaged, BodyDecoder, BodyTooLarge
-from rackstream.tls import tls_context
+from rackstream.http.body_limit import DEFAULT_MAX_BYTES, BodyDamaged, BodyDecoder, BodyTooLarge
+from rackstream.http.tls import tls_context
 
 ACCEPTED_ENCODING: Final = "gzip"
 

@@ -8,7 +8,7 @@ import stat
 import time
 from pathlib import Path
 
-from rackstream import ownership
+from rackstream.files import ownership
 
 
 def write_atomically(path: Path, content: bytes, mode: int | None = 0o644) -> None:

@@ -1,0 +1,1 @@
+"""HTTP clients: their limits, proxies and certificates."""
