@@ -181,7 +181,7 @@ SAFEGUARDS: Final = (
 
 _FALSE_RECOVERY: Final = (
     "The transfer agent and trustee can freeze your wallet permanently and, with the platform’s"
-    " admin or KYC provider, take everything it holds in 14 days."
+    " admin or KYC provider, declare it lost and take everything it holds in 14 days."
 )
 _FORCED_SALE: Final = ", and the forced sale that follows can leave you $0"
 _KEPT_ADVANCE: Final = " A supplier can keep its advance payment."
