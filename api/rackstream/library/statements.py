@@ -11,6 +11,7 @@ from typing import Any, ParamSpec, TypeVar
 
 from rackstream.chain.platform import Platform
 from rackstream.features.portfolios.rate_file import find_rates
+from rackstream.features.shares.names import read_names
 from rackstream.formatting import cents, mid_sentence, shares
 from rackstream.kit.cli.needs import Needs
 from rackstream.kit.cli.nouns import Verb
@@ -18,7 +19,6 @@ from rackstream.kit.cli.run import Run
 from rackstream.kit.cli.tables import Table, numbers, table_of
 from rackstream.statement.files import kind_of, to_json, write
 from rackstream.statement.income_statement import Amounts, IncomeStatement, parse_period, parse_zone
-from rackstream.statement.names import read_names
 from rackstream.statement.reader import StatementReader
 from rackstream.tables.layout import Layout
 from rackstream.types import Address

@@ -23,6 +23,7 @@ from rackstream.chain.scanning.restart import with_restart
 from rackstream.domain.signing.codec import parse_address
 from rackstream.errors import ConfigurationError, InvalidInput, RackstreamError
 from rackstream.features.portfolios.rate_file import find_rates
+from rackstream.features.shares.names import read_names
 from rackstream.formatting import cents, counted, mid_sentence
 from rackstream.kit.cli.accounts import UnknownAccount, find_signer
 from rackstream.logs import redact_libraries
@@ -31,7 +32,6 @@ from rackstream.settings import StatementSettings
 from rackstream.statement.all_holders import SUMMARY, Export
 from rackstream.statement.files import KINDS, kind_of, write, write_json
 from rackstream.statement.income_statement import Amounts, IncomeStatement, parse_period
-from rackstream.statement.names import read_names
 from rackstream.statement.reader import StatementReader
 from rackstream.tables.layout import Layout
 from rackstream.types import Address

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Final, TypedDict, Unpack
 
@@ -23,7 +24,7 @@ from rackstream.tables.options import layout_option
 from rackstream.types import EPOCH_SECONDS
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Mapping, Sequence
     from pathlib import Path
 
     from rackstream.chain.plan import Plan
@@ -169,12 +170,16 @@ async def sell_list(
     offers, and renews only what is unpaid. To only see who has paid, add --dry-run.
     """
     from rackstream.features.shares.allocations import read_allocations
+    from rackstream.features.shares.names import read_names
     from rackstream.features.trades.list_sales import ListSale
     from rackstream.features.trades.plans.list_planner import ListPlanner
     from rackstream.tables.questions import read_asking
 
-    read = partial(read_allocations, file, find=run.connection.find_signer)
-    listed = read_asking(read, layout, can_ask=run.can_ask)
+    find = run.connection.find_signer
+    listed = read_asking(partial(read_allocations, file, find=find), layout, can_ask=run.can_ask)
+    columns = {key: heading for key, heading in layout.columns.items() if key == "wallet"}
+    of_wallets = replace(layout, columns=columns)
+    names = read_names(file, of_wallets, find=find, say=run.warn, is_required=False)
     for note in (*listed.notes, *listed.terms):
         run.warn(note)
     sale = ListSale(
@@ -187,18 +192,20 @@ async def sell_list(
     )
     planner = ListPlanner(run.platform, sale)
     if run.mode.dry_run:
-        _show_sale(run, cluster_id, await planner.allocations())
+        _show_sale(run, cluster_id, await planner.allocations(), names)
     await run.send(planner.plan)
     if not run.mode.dry_run:
-        _show_sale(run, cluster_id, await planner.allocations())
+        _show_sale(run, cluster_id, await planner.allocations(), names)
 
 
-def _show_sale(run: Run, cluster_id: int, allocations: Sequence[Allocation]) -> None:
+def _show_sale(
+    run: Run, cluster_id: int, allocations: Sequence[Allocation], names: Mapping[Address, str]
+) -> None:
     from rackstream.features.trades import schemas, tables
     from rackstream.features.trades.list_sales import describe_progress
 
     document = {"investors": [schemas.listed_allocation(row) for row in allocations]}
-    run.show(document, tables.allocations_table(cluster_id, allocations))
+    run.show(document, tables.allocations_table(cluster_id, allocations, names))
     run.say(describe_progress(allocations))
     if any(row.open_offers for row in allocations):
         run.say("Investors pay with `rackstream trade take OFFER`, or on the cluster’s page.")

@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 from rackstream.features.trades.collateral import CollateralSale
 from rackstream.features.trades.list_sales import Allocation
 from rackstream.features.trades.reader import CoveredOffer, ShareTrade, short_id
 from rackstream.features.trades.yields import PricedCluster
 from rackstream.formatting import cents, duration, percent, price, shares, utc
-from rackstream.kit.cli.tables import Table, numbers, table_of
-from rackstream.types import BPS, DAY_SECONDS, EPOCH_SECONDS
+from rackstream.kit.cli.tables import Table, numbers, table_of, text_cell
+from rackstream.types import BPS, DAY_SECONDS, EPOCH_SECONDS, Address
 
 
 def offers_table(cluster_id: int, offers: Sequence[CoveredOffer]) -> Table | str:
@@ -74,7 +74,9 @@ def trades_table(cluster_id: int, trades: Sequence[ShareTrade]) -> Table | str:
     return table
 
 
-def allocations_table(cluster_id: int, allocations: Sequence[Allocation]) -> Table:
+def allocations_table(
+    cluster_id: int, allocations: Sequence[Allocation], names: Mapping[Address, str]
+) -> Table:
     table = table_of(f"Sale of cluster {cluster_id} to a list", "row", "investor")
     numbers(table, "shares", "bought", "paid")
     table.add_column("offer")
@@ -85,7 +87,8 @@ def allocations_table(cluster_id: int, allocations: Sequence[Allocation]) -> Tab
         if offer := row.newest_open:
             offer_cells = [short_id(offer.id), utc(offer.terms.expires_at).removesuffix(" UTC")]
         amounts = shares(row.units), shares(row.bought), cents(row.paid_usd6)
-        table.add_row(str(row.row), row.wallet, *amounts, *offer_cells)
+        investor = text_cell(names.get(row.wallet, row.wallet))
+        table.add_row(str(row.row), investor, *amounts, *offer_cells)
     return table
 
 

@@ -18,7 +18,7 @@ WEEK = 7 * 86_400
 @pytest.fixture
 def write_list(tmp_path):
     def write(shares):
-        rows = [f"Somebody,{account.address},{count}" for account, count in shares.items()]
+        rows = [f"[bold]No. {count},{account.address},{count}" for account, count in shares.items()]
         path = tmp_path / "investors.csv"
         path.write_text("\n".join(["name,wallet,shares", *rows]))
         return path
@@ -61,6 +61,15 @@ def test_sell_list__new_list__offers_each_investor_its_shares_for_a_week(
     assert open_offers(marketplace) == set()
 
 
+def test_sell_list__own_headings_and_no_names__shows_the_wallets(marketplace, tmp_path):
+    wallet = marketplace.newcomer.address
+    path = tmp_path / "investors.csv"
+    path.write_text(f"Konto,Anteile\n{wallet},400")
+    line = f"trade sell-list 1 {path} --price 30 --layout wallet=Konto,shares=Anteile"
+
+    assert f"2 {wallet} 400 0 $0.00" in marketplace.run(line, marketplace.holder)
+
+
 def test_sell_list__offers_are_open__sends_nothing(sell_list, shares):
     sell_list(shares)
     height = chain.blocks.height
@@ -75,7 +84,8 @@ def test_sell_list__offers_have_expired__renews_only_what_is_unpaid(marketplace,
     marketplace.run("trade buy 1 --shares 200", marketplace.other_holder)
     chain.mine(deltatime=WEEK)
 
-    assert "400 150 $4,500.00 no open offer" in sell_list(shares, "--price 30 --dry-run")
+    row = "[bold]No. 400 400 150 $4,500.00 no open offer"
+    assert row in sell_list(shares, "--price 30 --dry-run")
     printed = sell_list(shares)
 
     assert "Paid in full: 1 of 2 investors. You have received $10,500.00 for 350 shares." in printed

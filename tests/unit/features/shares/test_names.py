@@ -3,8 +3,8 @@
 import pytest
 
 from rackstream.errors import Duplicated, TableRefused
+from rackstream.features.shares.names import read_names
 from rackstream.kit.cli.accounts import find_signer
-from rackstream.statement.names import read_names
 from rackstream.tables.layout import Layout
 
 ALICE = find_signer("TEST::1").address

@@ -1,4 +1,4 @@
-"""Reads holders' names from the issuer's list. They go only into the files that the issuer gets."""
+"""Reads holders' names from the issuer's list. They go only to whoever gave the list."""
 
 from __future__ import annotations
 
@@ -34,14 +34,21 @@ _COLUMNS: Final = (
 
 
 def read_names(
-    path: Path, layout: Layout, *, find: FindSigner, say: Callable[[str], None]
+    path: Path,
+    layout: Layout,
+    *,
+    find: FindSigner,
+    say: Callable[[str], None],
+    is_required: bool = True,
 ) -> dict[Address, str]:
     """Read each wallet's name. `say` gets the rows whose names cannot be decoded. Raises
-    InvalidInput."""
+    InvalidInput, also for a list without a column of names if one `is_required`."""
     # A name grants nothing, so a column such as a KYC status is no reason to stop.
     settings = replace(layout, checks_status=False)
     rows = Rows(table_lines(path, _COLUMNS, settings), _COLUMNS, settings, is_deep=True)
     if "name" not in rows and "last" not in rows:
+        if not is_required:
+            return {}
         raise TableRefused(f"{path.name} has no column of names: {settings.remedy('name=COLUMN')}")
     bad = BadRows()
     names = {}
