@@ -117,7 +117,7 @@ class Figures:
         before = opening.cluster
         after = closing.cluster
         gpu_time = GpuTime(*map(sub, after.gpu_time, before.gpu_time))
-        per_unit = after.stream.index - before.stream.index
+        per_unit = after.stream.per_unit - before.stream.per_unit
 
         def average_down(earned: int) -> int | None:
             return earned // per_unit if per_unit else None

@@ -240,7 +240,7 @@ class IncomeStatement:
         """The amounts behind each total of income, by label: earned, claimed, and any interest."""
         tables = self.amounts
         interest = {
-            "Interest received": self._paid_as(PaymentKind.LOAN_INTEREST),
+            "Interest claimed": self._paid_as(PaymentKind.LOAN_INTEREST),
             "Interest paid": tables["interest paid"],
         }
         return {
@@ -251,7 +251,7 @@ class IncomeStatement:
 
     @property
     def capital(self) -> dict[str, Amounts]:
-        """The amounts that are not income, by label. What the holder paid is negative."""
+        """The amounts that are not income, by label. What was paid or lost is negative."""
         found = {
             label: [
                 (row.at.date(), row.entry.usd6) for row in self.trades if row.entry.kind is kind
@@ -260,7 +260,7 @@ class IncomeStatement:
         }
         found["Principal repaid"] = self._paid_as(PaymentKind.LOAN_PRINCIPAL)
         found["Proceeds of GPUs"] = self._paid_as(PaymentKind.CAPITAL)
-        found["Capital lost"] = self.amounts["losses"]
+        found["Capital lost"] = [(day, -usd6) for day, usd6 in self.amounts["losses"]]
         return {label: amounts for label, amounts in found.items() if amounts}
 
     def _paid_as(self, kind: PaymentKind) -> Amounts:

@@ -32,7 +32,7 @@ MONTHS_PER_TABLE: Final = 6
 _INCOME_NOTE: Final = (
     "Earned is what streamed to you, second by second. Claimed is what was paid out of it, so do"
     " not add the two. Still to stream is paid in, but not yet earned: it goes to whoever holds the"
-    " shares while it streams."
+    " shares while it streams. Interest on a loan counts here only once you have claimed it."
 )
 _CLUSTER_NOTE: Final = (
     "Uptime is the part of the GPUs’ time in which they were available, and utilisation the part in"
@@ -167,7 +167,7 @@ def _income(statement: IncomeStatement) -> Section:
     closing_usd6 = opening_usd6 + statement.earned_usd6 - statement.claimed_usd6
     terms_usd6 = statement.earned_usd6, opening_usd6, -statement.claimed_usd6
     lines = [
-        earned._replace(is_result=True),
+        earned._replace(label="Earned by your shares", is_result=True),
         Line("plus unclaimed at the start", [_dollars(opening_usd6)]),
         claimed._replace(label="less claimed"),
         *_rounding([nearest_cent(closing_usd6) - sum(map(nearest_cent, terms_usd6))]),
@@ -181,7 +181,7 @@ def _income(statement: IncomeStatement) -> Section:
 
 def _capital(statement: IncomeStatement) -> Section:
     lines = [_total(statement, label, amounts) for label, amounts in statement.capital.items()]
-    note = "These amounts are not income. Money that you paid is negative."
+    note = "These amounts are not income. Money that you paid or lost is negative."
     return Section("Your purchases, sales and capital", _currencies(statement), lines, note)
 
 

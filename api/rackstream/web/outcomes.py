@@ -248,9 +248,9 @@ async def get_outcome(
     if not events:
         return wallet_answer(**mined, hasSucceeded=False, text=_NO_EFFECT)
     text = await _describe(platform, call, events, receipt) or "The network has confirmed it."
-    return wallet_answer(
-        **mined, hasSucceeded=True, text=text, lease=events[0].fields.get("leaseId")
-    )
+    time = (await client.block(receipt.block_number)).time
+    lease = events[0].fields.get("leaseId")
+    return wallet_answer(**mined, hasSucceeded=True, text=text, time=time, lease=lease)
 
 
 @routes.wallet("/obstacle")

@@ -83,7 +83,7 @@ def test_write_workbook__any_text__has_dates_numbers_and_no_formulas(tmp_path):
     assert all(cell.data_type != "f" for sheet in workbook for row in sheet for cell in row)
     summary = {row[0].value: row[1].value for row in workbook["Summary"].iter_rows()}
     assert summary["With the lost wallet"] == LOST
-    assert summary["Earned"] == 1_000_000_001.50
+    assert summary["Earned by your shares"] == 1_000_000_001.50
     assert summary["less claimed"] == 1.50
     assert summary["Name"] == "=1+1"
     assert all(sheet.sheet_properties.pageSetUpPr.fitToPage for sheet in workbook)
@@ -199,7 +199,7 @@ def test_write__a_day_without_a_rate__shows_it_and_its_total_as_missing(tmp_path
     workbook = load_workbook(tmp_path / "s.xlsx")
     in_btc = {label: cell for label, _, cell, _ in workbook["Summary"].values if label}
     assert in_btc["Your income"] == "BTC"
-    assert in_btc["Earned"] == "missing"
+    assert in_btc["Earned by your shares"] == "missing"
     assert any(label.endswith(statement.rate_note) for label in in_btc)
     assert workbook["Earned"]["H2"].number_format == "#,##0.00000000"
 

@@ -76,7 +76,7 @@ class HoldersLevel(Model):
     assigned_usd6: BigInteger = Field(
         description="Total set aside for holders so far, in 10⁻⁶ dollars."
     )
-    streamed_usd6: BigInteger = Field(
+    funded_usd6: BigInteger = Field(
         description="Income sent to the share contract for gradual release to holders, including"
         " any part not released yet, in 10⁻⁶ dollars."
     )
@@ -244,7 +244,7 @@ def waterfall_answer(
         ),
         holders=HoldersLevel(
             assigned_usd6=income.holders_assigned,
-            streamed_usd6=income.holders_streamed,
+            funded_usd6=income.holders_streamed,
         ),
     )
 

@@ -33,9 +33,11 @@ class OrderTerms:
 
     async def _risks(self, reading: BlockReader, cluster_id: int) -> list[Risk]:
         prospects = await self._outlooks.find(reading, reading.known(cluster_id))
+        if prospects is None:
+            return []
         risks = []
-        for doubt in prospects.outlook.doubts if prospects else ():
-            if doubt.risk:
+        for doubt in (*prospects.outlook.doubts, prospects.outlook.unverified_income):
+            if doubt and doubt.risk:
                 new_risk = grave_risk if doubt.is_grave else ordinary_risk
                 risks.append(new_risk(doubt.risk, heading=doubt.label, cluster_id=cluster_id))
         return risks

@@ -61,10 +61,10 @@ class HolderWallets:
 
 
 class StreamPosition(NamedTuple):
-    """A share's stream at one moment. `index` is one share unit's income so far, and `earned` that
-    of all holders, both in 2⁻⁷² × 10⁻⁶ dollars."""
+    """A share's stream at one moment. `per_unit` is one share unit's income so far, and `earned`
+    that of all holders, both in 2⁻⁷² × 10⁻⁶ dollars."""
 
-    index: int
+    per_unit: int
     supply: int
     earned: int
     funded_usd6: int
@@ -276,7 +276,7 @@ class _Stream:
         time = min(second, now)
         index = state.at(time)
         return StreamPosition(
-            index=index,
+            per_unit=index,
             supply=state.supply,
             earned=self._all_holders[count].until(index),
             funded_usd6=self._funded_usd6[count],

@@ -88,9 +88,9 @@
   };
 
   /** Puts a receipt in the form's place. The place's status line says what was done, and links the transaction. */
-  const showReceipt = (form) => {
+  const showReceipt = (form, minedAt) => {
     const place = form.closest('.claim'), receipt = element('div', { className: 'receipt' });
-    const time = new Date(document.documentElement.dataset.now * 1000).toISOString().slice(0, 16).replace('T', ' ');
+    const time = new Date(minedAt * 1000).toISOString().slice(0, 16).replace('T', ' ');
     const cluster = element('bdi', { textContent: document.querySelector('h1 bdi').textContent });
     const about = element('small');
     about.append(cluster, `, ${wallet.withDays(`${time} UTC`)}`);
@@ -134,7 +134,7 @@
     showTotal(target.form);
   });
   document.addEventListener('account', refresh);
-  document.addEventListener('ordered', ({ target }) => { if (target.closest('.ticket .claim')) showReceipt(target); });
+  document.addEventListener('ordered', ({ target, detail }) => { if (target.closest('.ticket .claim')) showReceipt(target, detail.time); });
   document.addEventListener('renewing', () => { if (payoutBox()) payoutBox().innerHTML = plainPayout; });
   document.addEventListener('renewed', () => {
     plainPayout = payoutBox()?.innerHTML;

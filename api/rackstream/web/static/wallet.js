@@ -604,7 +604,7 @@ const wallet = (() => {
         // Neither the form nor the checklist offers a completed order again.
         if (stored('order')?.kind === job.kind) stored('order', null);
         job.form?.reset();
-        job.form?.dispatchEvent(new Event('ordered', { bubbles: true }));
+        job.form?.dispatchEvent(new CustomEvent('ordered', { bubbles: true, detail: outcome }));
       }
       showAccount();
       await Promise.all([outcome.hasSucceeded && job.onDone?.(owner), renewFigures(outcome.block)]);

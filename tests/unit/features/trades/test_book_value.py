@@ -63,7 +63,9 @@ def test_sell__no_market_to_compare_with__warns_of_the_book_value(
     for review in offer, sale:
         assert "Price far below book value. You get $100.00 for shares" in review
         book_usd6 = dollars_after("Book value per share:", review)
-        assert dollars_after("values at", review) == pytest.approx(100 * book_usd6, abs=USD)
+        assert dollars_after("with a book value of", review) == pytest.approx(
+            100 * book_usd6, abs=USD
+        )
 
 
 def test_buy__cluster_in_default__announces_the_portfolios_value(
@@ -81,7 +83,7 @@ def test_buy__cluster_in_default__announces_the_portfolios_value(
     assert "Price far above book value" in bid
     assert "Price far" not in offered
     (position,) = get(f"/v1/portfolio/{customer}/positions")[0].json()["positions"]
-    announced_usd6 = dollars_after("will value at", review)
+    announced_usd6 = dollars_after("with a book value of", review)
     assert announced_usd6 == pytest.approx(int(position["currentValueUsd6"]), abs=USD // 10)
 
 

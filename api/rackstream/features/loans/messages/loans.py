@@ -13,7 +13,7 @@ from rackstream.features.clusters.spec_changes import Change
 from rackstream.features.loans.contract import LendingLimit
 from rackstream.features.loans.messages.calls import largest_payment
 from rackstream.features.loans.reader.loans import LoanReading, LoansReading
-from rackstream.formatting import CENT, UNIT, counted, dollars, one_line, percent, price, utc
+from rackstream.formatting import CENT, UNIT, cents, counted, dollars, one_line, percent, price, utc
 from rackstream.types import BPS, DAY_SECONDS
 
 LIMITS: Final = {
@@ -186,7 +186,7 @@ def describe_status(reading: LoansReading, loan: LoanReading) -> str:
 
 
 def describe_unpaid(loan: LoanReading) -> str:
-    return f"{dollars(loan.unpaid_principal_usd6)} unpaid"
+    return f"{cents(loan.unpaid_principal_usd6)} of principal unpaid"
 
 
 def describe_lateness(loan: LoanReading) -> str:

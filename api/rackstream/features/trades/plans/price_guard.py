@@ -73,7 +73,7 @@ def _compare_with_market(deal: Deal, quotes: Quotes) -> Iterator[str]:
     else:
         higher_usd6 = quotes.ask_usd6 if (quotes.ask_usd6 or 0) > usd6 else None
         prices = {"best bid": bid_usd6, "lowest ask": higher_usd6}
-    for name, market_usd6 in {**prices, "last trade": quotes.last_usd6}.items():
+    for name, market_usd6 in {**prices, "last large trade": quotes.last_usd6}.items():
         if market_usd6 and 100 * abs(usd6 - market_usd6) >= FAR_PERCENT * market_usd6:
             percent = 100 * abs(usd6 - market_usd6) // market_usd6
             side = "above" if usd6 > market_usd6 else "below"
