@@ -118,7 +118,9 @@ def test_advice__default_with_two_loans__leads_the_junior_lender_to_a_sale(story
     story.send("share-loan repay 1", SMALL_HOLDER)
     story.stage("sold, with the collateral of a repaid loan")
     story.follow(JUNIOR, "money-waiting")
-    unpaid = re.search(r"Loan 3 has ended with (\S+ unpaid)", story.notice(JUNIOR, "sold").text)[1]
+    unpaid = re.search(
+        r"Loan 3 has ended with (\S+ of principal unpaid)", story.notice(JUNIOR, "sold").text
+    )[1]
     assert f"ended, {unpaid}" in story.send("loan list")
     assert platform.as_account(BIDDER).address in story.notice(TRUSTEE, "sold").text
 
