@@ -67,10 +67,10 @@ def _left_out(sheet: BalanceSheet, units: int, price_usd6: int) -> list[Risk]:
 
 
 def describe_accrued(sheet: BalanceSheet) -> list[str]:
-    """Return a sentence on the parts of a share's accrued income, if it has any."""
+    """Return a sentence on the parts of a share's accrued income, if that is material."""
     accrued = sheet.accrued
     income_usd6 = sheet.part_down(sheet.income_usd6)
-    if not income_usd6:
+    if not is_material(sheet, 0):
         return []
     text = f"Accrued income of {estimate(income_usd6)} per share goes with the shares."
     certain = sheet.without_estimate()
