@@ -64,6 +64,7 @@ def stored(tmp_path_factory):
 @pytest.fixture
 def platform(stored, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
+    Path("investors.csv").write_text("wallet,shares\nTEST::11,24\n")
     snapshot = stored.rpc("evm_snapshot")
     place = {"account": "TEST::10", "deployments": stored.deployments}
     with rackstream.connect(stored.chain_url, **place) as platform:

@@ -23,6 +23,7 @@ _USUAL = {
     **dict.fromkeys(("rate_bps", "periods"), 12),
     "lend_until": "2099-01-01",
     "choice": "for",
+    "file": "investors.csv",
     "name": "Waterfall",
     "gateway": "no URL",
 }
