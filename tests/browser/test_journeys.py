@@ -233,7 +233,7 @@ async def test_keys__deposit_create_revoke_withdraw__each_is_on_chain(open_page,
 
 
 async def test_keys__api_key_without_a_wallet__shows_its_spending(open_page, urls):
-    expiry = 1_900_000_000  # 2030-03-17
+    expiry = 1_900_000_000
 
     async def gateway(route: Route) -> None:
         assert route.request.headers["authorization"] == "Bearer rk_mine"
@@ -247,7 +247,8 @@ async def test_keys__api_key_without_a_wallet__shows_its_spending(open_page, url
     await page.route(f"{urls['gateway_url']}/**", gateway)
     await page.fill("#api-key", "rk_mine")
     await page.press("#api-key", "Enter")
-    await expect(page.locator("#spending .note")).to_contain_text("$20.000000 until 2030-03-17")
+    limit = "$20.000000 until 17 Mar 2030, 17:46 UTC"
+    await expect(page.locator("#spending .note")).to_contain_text(limit)
     cells = ["2030-01-01", HOSTILE_NAME, "1,200", "5", "7", "$0.001500"]
     await expect(page.locator("#spending td")).to_have_text(cells)
 
