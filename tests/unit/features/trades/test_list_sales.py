@@ -156,6 +156,14 @@ def test_sell_list__more_than_the_seller_has__is_refused(marketplace, sell_list)
         sell_list({marketplace.newcomer: 801, marketplace.other_holder: 200})
 
 
+def test_sell_list__seller_gave_the_offered_shares_away__says_so(marketplace, sell_list, shares):
+    sell_list(shares)
+    marketplace.share.transfer(marketplace.newcomer, 500 * SHARE, sender=marketplace.holder)
+
+    with pytest.raises(click.ClickException, match=r"600 shares that .* can sell only 500\."):
+        sell_list(shares)
+
+
 def test_sell_list__less_than_was_bought__is_refused(marketplace, sell_list, shares):
     sell_list(shares)
     marketplace.run("trade buy 1 --shares 400", marketplace.newcomer)

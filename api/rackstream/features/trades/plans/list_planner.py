@@ -133,9 +133,12 @@ class ListPlanner:
                     f"{row.wallet} has already bought {share_count(row.bought)} from you, more than"
                     f" its allocation of {shares(row.units)}. Give its new total, including these",
                 )
+        share = await self._platform.share(self._sale.cluster_id)
+        await self._require_shares(share, sum(row.unpaid for row in allocations))
         if new:
-            share = await self._platform.share(self._sale.cluster_id)
-            await self._require_seller(share, sum(row.unpaid for row in allocations))
+            seller = self._sale.seller
+            if reason := await money_obstacle(self._platform.stablecoin, seller):
+                raise TradeRefused(reason, value=seller)
             refusals = await map_concurrently(self._refusal, new, _PARALLEL)
             for row, refusal in zip(new, refusals, strict=True):
                 if refusal:
@@ -144,7 +147,8 @@ class ListPlanner:
             await self._require_places(share, [row for row in allocations if row.unpaid])
         bad.require_none()
 
-    async def _require_seller(self, share: ClusterShare, units: int) -> None:
+    async def _require_shares(self, share: ClusterShare, units: int) -> None:
+        """Offers lock no shares, so the seller may have sold those of its open offers since."""
         seller = self._sale.seller
         if units > (held := await share.read("availableBalanceOf", seller, block=NEXT_BLOCK)):
             raise TradeRefused(
@@ -153,8 +157,6 @@ class ListPlanner:
                 value=units,
                 limit=held,
             )
-        if reason := await money_obstacle(self._platform.stablecoin, seller):
-            raise TradeRefused(reason, value=seller)
 
     async def _refusal(self, row: Allocation) -> str | None:
         sale = self._sale
