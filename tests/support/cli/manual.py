@@ -32,7 +32,10 @@ class Reader(ExitStack):
 
     def __init__(self, folder: Path, own: dict[str, str], plain: Path, with_ape: Path) -> None:
         super().__init__()
-        self._folder, self._own, self._plain, self._with_ape = folder, own, plain, with_ape
+        self._folder = folder
+        self._own = own
+        self._plain = plain
+        self._with_ape = with_ape
         self._environment = {**os.environ, "COLUMNS": "200"}
         for name in ("PYTHONPATH", "PYTHONDONTWRITEBYTECODE"):
             self._environment.pop(name, None)

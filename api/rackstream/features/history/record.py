@@ -147,7 +147,7 @@ class Record:
 
     @property
     def per_thousand_down_usd6(self) -> int:
-        """What $1,000 of shares have earned since the cluster's start, whatever the span. One-off
+        """The income of $1,000 of shares since the cluster's start, whatever the span. One-off
         payments and those of related parties are left out."""
         return self._per_thousand_down(self.history.payouts.per_share_down_usd12(self.paid_usd6))
 

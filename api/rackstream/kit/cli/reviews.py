@@ -15,7 +15,7 @@ from rackstream.kit.review import Review
 
 
 def brief_review(plan: Plan, signer: str, look: Look) -> Iterator[Part]:
-    """`signer` says as whom and where the order is signed. What the order costs today follows its
+    """`signer` names the account and the chain. Today's costs come right after the order's
     figures. The other risks come last, where they stay in view beside the question."""
     review = Review.of(plan)
     if offered := of_kind(TermKind.OFFERED, review.details):
