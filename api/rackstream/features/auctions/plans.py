@@ -144,7 +144,8 @@ async def bid(platform: Platform, bidder: Address, cluster_id: int, bid_usd6: in
 
 async def close(platform: Platform, sender: Address, cluster_id: int) -> Plan:
     """Plan the next step that ends an auction: the last call of a forced sale, the sale to the top
-    bidder, or the end without a sale. Raises NotFound, BidRefused."""
+    bidder, or the end without a sale. Raises NotFound, and BidRefused if it is too early, or if
+    money that anybody can move now could still prevent the sale."""
     sale, _ = await read_sale(platform, cluster_id)
     now = await platform.now()
     if sale.lot is None:
@@ -154,10 +155,13 @@ async def close(platform: Platform, sender: Address, cluster_id: int) -> Plan:
         raise _refusal("the auction cannot be closed yet", sale, now)
     if not sale.can_sell(now) or sale.division is None:
         return Plan.of(step)
-    reasons = own_cure(sale), low_bid(sale) or await pause(platform)
+    curable = own_cure(sale)
+    reasons = curable, low_bid(sale) or await pause(platform)
     risks = [grave_risk(f"{reason}.") for reason in reasons if reason]
     if sale.is_call_due(now):
         return Plan.of(step, terms=[_LAST_CALL, *risks], title="Make the last call")
+    if curable and sale.appraisal and sale.appraisal.waiting.steps:
+        raise BidRefused(curable, value=sale.stage(now).value)
     outcome = f"The cluster is retired. The price pays {describe_division(sale.division)}."
     return Plan.of(step, terms=[outcome, *risks])
 

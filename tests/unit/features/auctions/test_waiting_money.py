@@ -70,12 +70,22 @@ def test_keeper__waiting_money_cures__ends_the_auction_without_a_sale(
     auction_with_waiting_money(prepaid=200_000)
     assert "of due prepayments" in default_notice(terminal)["text"]
     assert "should end the default" in default_notice(terminal)["text"]
-    assert "could end the loan default" in terminal.run("auction close 1 --dry-run").stderr
     assert "The buyer gets none of this money" in text_of(get("/cluster/1/auction")[0].text)
     assert "Arrears" in terminal.ok("loan view 1")
 
     assert run_keeper(AuctionTasks)[0] == ["cure", "cure"]
     assert run_keeper(AuctionTasks)[0] == ["expire-auction"]
+
+
+def test_close__waiting_money_cures__is_refused(terminal, auction_with_waiting_money, relayer):
+    auction_with_waiting_money(prepaid=200_000)
+
+    refusal = terminal.run("auction close 1 --yes", relayer)
+
+    assert refusal.exit_code == 1
+    assert "could end the loan default without a sale" in refusal.stderr
+    terminal.ok("auction cure 1", relayer)
+    assert terminal.json("auction view 1")["stage"] == "none"
 
 
 def test_keeper__waiting_money_is_too_little__distributes_it_and_sells(
