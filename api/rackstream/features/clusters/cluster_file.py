@@ -167,8 +167,11 @@ class ClusterFile:
         return with_claim(outlook, self.forecast).with_terms(self.typed_spec, CostCaps())
 
     def funding_warnings(self) -> list[str]:
-        terms = self.funding_terms
-        return terms.warnings() if terms else []
+        """Warn if the shares and loans raise too little, or if a part of the loans is unused."""
+        if (terms := self.funding_terms) is None:
+            return []
+        unused = terms.unused_credit(terms.on_chain())
+        return [*terms.warnings(), *([unused] if unused else [])]
 
     def warnings(self) -> Iterator[str]:
         """Yield a warning for each value that is valid but probably a mistake."""

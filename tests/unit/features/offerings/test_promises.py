@@ -111,6 +111,14 @@ def test_create__forecast_cannot_serve_the_loans__needs_the_flag(record, cluster
     assert "Warning: loan payments can reach" in plan(beyond_income=True).terms[-1]
 
 
+def test_create__shares_leave_a_loan_unused__says_so(record, cluster, registrar):
+    cheap = replace(cluster, spec={**cluster.spec, "pricePaidUsd6": 160_000 * 10**6})
+
+    plan = record.read(lambda platform: creation.create(platform, registrar.address, cheap))
+
+    assert any("of the loans is not borrowed" in term for term in plan.terms)
+
+
 def test_propose__loan_is_due_faster_than_offered__is_refused(record, cluster, offered):
     """The offering allows a payment of at most 3.76 % of the loan, which takes 36 periods."""
 
