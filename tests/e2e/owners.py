@@ -13,7 +13,7 @@ from rackstream.dev.localnet import dev_accounts
 from rackstream.dev.localnet.anvil import rpc
 from rackstream.domain.signing.codec import to_hex
 from rackstream.types import LOCAL_CHAIN_ID
-from tests.browser.conftest import AGREES, DESKTOP, chromium_path, follow
+from tests.browser.conftest import AGREES, DESKTOP, chromium_path
 from tests.browser.first_screen import check_first_screen
 from tests.browser.test_pages import check_looks
 from tests.e2e.conftest import ROOT
