@@ -179,13 +179,19 @@ async def payout(run: Run, name: str, owner: Address | None) -> None:
     help="Dollars per million input tokens from the server's cache. Default: as other input.",
 )
 @click.option(
-    "--model-owner", type=Wallet(), help="Owner of the registered model, who gets its royalty."
+    "--model-owner",
+    type=Wallet(),
+    help="Owner of the registered model, who gets its royalty. Default: as in the earlier quote.",
 )
+@click.option("--no-royalty", is_flag=True, help="Stop paying the earlier quote's model owner.")
 @click.option("--input-throughput", type=_THROUGHPUT, help=_THROUGHPUT_HELP)
 @click.option("--output-throughput", type=_THROUGHPUT, help=_THROUGHPUT_HELP)
 @click.option("--until", type=UtcTime(), required=True, help="Expiry of the quote, in UTC.")
 @click.option("--upstream", help="URL of an inference server with the model, to add to the file.")
-@click.option("--upstream-model", help="The server's own name for the model. Default: --model.")
+@click.option(
+    "--upstream-model",
+    help="The server's own name for the model. Default: its name in the file, or else --model.",
+)
 @click.option(
     "--slots",
     type=click.IntRange(1, 100_000),
@@ -225,6 +231,7 @@ async def quote(
     output_ceiling: int | None,
     cached_input: int | None,
     model_owner: Address | None,
+    no_royalty: bool,
     input_throughput: int | None,
     output_throughput: int | None,
     until: int,
@@ -242,13 +249,20 @@ async def quote(
     base prices. As the load grows, each price rises from its base to its ceiling.
     """
     from rackstream.domain.payments.prices import Price, Quote, SignedQuote
-    from rackstream.domain.terms import grave_risk
     from rackstream.features.payments import messages, plans, token_costs
+    from rackstream.features.payments.reader import find_model
     from rackstream.fleet import fleet_file
 
     gpus = tuple((uuids or "").replace(",", " ").split())
     if gpus and upstream is None:
         raise click.UsageError("--uuids needs --upstream")
+    if model_owner and no_royalty:
+        raise click.UsageError("give either --model-owner or --no-royalty")
+    if model_owner is None and not no_royalty:
+        earlier_owner = fleet_file.find_model_owner(fleet, cluster_id, name)
+        # The earlier quote may be for another deployment.
+        if earlier_owner and await find_model(run.platform, earlier_owner, name):
+            model_owner = earlier_owner
     if input_ceiling is None:
         input_ceiling = input_
     if output_ceiling is None:
@@ -270,23 +284,20 @@ async def quote(
     warnings = await token_costs.cost_warnings(
         run.platform, prices, inputs=input_throughput, outputs=output_throughput
     )
-    owner = fleet_file.find_model_owner(fleet, cluster_id, name)
-    if owner not in (None, model_owner):
-        warnings.append(grave_risk(f"this ends the royalty. To keep it, use --model-owner {owner}"))
     signature = run.sign(message.typed_data(), f"Sell on {text}.", *warnings)
     signed = SignedQuote(prices, run.address, signature)
     signed.require_signed(message.domain)
     server = None
     if upstream is not None:
-        names = {name: upstream_model or name}
-        source = click.get_current_context().get_parameter_source("slots")
-        if source is ParameterSource.DEFAULT and (known := fleet_file.find_server(fleet, upstream)):
-            slots = known.slots
+        if known := fleet_file.find_server(fleet, upstream):
+            upstream_model = upstream_model or known.models.get(name)
+            if click.get_current_context().get_parameter_source("slots") is ParameterSource.DEFAULT:
+                slots = known.slots
         server = fleet_file.Server(
             cluster_id=cluster_id,
             url=upstream,
             slots=slots,
-            models=names,
+            models={name: upstream_model or name},
             tokenizer=tokenizer,
             gpus=gpus,
             template_tokens=template_tokens,
