@@ -13,7 +13,7 @@ from rackstream.chain.platform import Platform
 from rackstream.domain.leases.calendar import GpuCalendar, stay_from
 from rackstream.domain.leases.gpu_lease import GpuLease
 from rackstream.domain.telemetry.epochs import epoch_start
-from rackstream.domain.terms import Risk, grave_risk
+from rackstream.domain.terms import grave_risk
 from rackstream.features.leases import plans
 from rackstream.features.leases.keys import ending_together
 from rackstream.features.leases.messages import LeaseRefused, hour_text
@@ -115,18 +115,17 @@ async def plan_extension(
         part for part in ending_together(book, lease) if part.lease_id not in calendar.renewals
     ]
     if rivals and not (publishes_key and lease.valid_key):
-        terms.append(_unmarked(lease, rivals[0], can_publish=publishes_key))
+        danger = (
+            f"lease {rivals[0].lease_id} ends in the same hour, and only a published SSH key can"
+            f" say which lease is extended. The files of lease {lease.lease_id} may be deleted."
+        )
+        if publishes_key:
+            raise LeaseRefused(
+                f"{danger} First run `rackstream lease set-key {lease.lease_id} --ssh-key FILE`"
+            )
+        remedy = f"Ask the operator to assign the GPUs of lease {lease.lease_id} to the new lease."
+        terms.append(grave_risk(f"{danger} {remedy}"))
     return replace(plan, terms=terms, done_before=done, find_repeat=None)
-
-
-def _unmarked(lease: GpuLease, rival: GpuLease, *, can_publish: bool) -> Risk:
-    remedy = f"Ask the operator to assign the GPUs of lease {lease.lease_id} to the new lease."
-    if can_publish:
-        remedy = f"First run `rackstream lease set-key {lease.lease_id} --ssh-key FILE`."
-    return grave_risk(
-        f"lease {rival.lease_id} ends in the same hour, and only a published SSH key can say which"
-        f" lease is extended. The files of lease {lease.lease_id} may be deleted. {remedy}"
-    )
 
 
 async def _cheapest(

@@ -105,7 +105,7 @@ def test_extend__one_of_two_equal_leases__keeps_its_key_gpus_and_host(
     assert terminal.json("lease view 3")["host"] == "node:2202"
 
 
-def test_extend__one_of_two_equal_leases_without_a_key__warns_before_the_payment(
+def test_extend__one_of_two_equal_leases_without_a_key__is_refused(
     terminal, record, contract, posted, lease, customer
 ):
     def terms(options=""):
@@ -114,10 +114,12 @@ def test_extend__one_of_two_equal_leases_without_a_key__warns_before_the_payment
     assert "may be deleted" not in terms()
     starts_at = epoch_start(lease.from_epoch)
     record.send(customer, plans.plan_rental, posted.short_id, 2, 100, starts_at=starts_at)
-    assert "may be deleted. First run `rackstream lease set-key 1" in terms()
+    refusal = terminal.refused("lease extend 1 --hours 24", customer)
+    assert "First run `rackstream lease set-key 1" in refusal
     contract.setKey(1, public_key(1), sender=customer)
-    assert "may be deleted" not in terms()
     assert "may be deleted. Ask the operator" in terms(f"--from {customer.address}")
+    assert "may be deleted" not in terms()
+    assert terminal.json("lease extend 1 --hours 24", customer)["result"]["sshKey"].endswith("=1")
 
 
 def test_set_key__extended_lease__changes_the_rest_of_the_stay(terminal, contract, customer):
