@@ -165,6 +165,14 @@ def test_services__another_program_answers_at_their_url__fail_the_check(file):
         assert verdicts_by_subject(run_check(machine.check_machine, file))["web"] == Verdict.BAD
 
 
+def test_services__one_gives_no_answer__remedy_also_fits_a_running_serve(file):
+    with Webhook(lambda: "") as web:
+        finding, *_ = run_check(machine.check_machine, with_only_service(file, "web", web))
+
+    assert "does not answer" in finding.text
+    assert finding.remedy.startswith("read var/logs/web.log. If `rackstream serve` is not running")
+
+
 def test_backup__file_missing_or_its_record_damaged__is_no_longer_good(file):
     """The record holds a backup's time and path. Here the manifest stands in for the backup."""
 
