@@ -15,6 +15,8 @@ from rackstream.errors import (
     UpstreamFault,
     UpstreamUnavailable,
 )
+from rackstream.fleet.model_servers import Software
+from rackstream.gateway.inference.model_info import ModelInfo
 from rackstream.gateway.inference.prompt_privacy import CacheSalts
 from rackstream.gateway.inference.request import Endpoint, InferenceRequest
 from tests.support.gateway.simulated_fleet import Payment, Server, SimulatedGateway, simulated
@@ -83,6 +85,22 @@ async def test_serve__payers_share_a_cache__only_an_own_conversation_counts_as_c
 
     assert guess["prompt_tokens_details"] == {"cached_tokens": 0}
     assert second["prompt_tokens_details"] == {"cached_tokens": first["prompt_tokens"]}
+
+
+@simulated
+async def test_serve__llama_cpp__uses_its_cache_only_for_an_own_conversation(monkeypatch):
+    monkeypatch.setattr(ModelInfo, "runs", lambda _, __, *software: Software.LLAMA_CPP in software)
+    server = Server(is_known=False)
+    gateway = await SimulatedGateway.start(server)
+    opening = [{"role": "user", "content": "A secret"}]
+    continued = [*opening, {"role": "assistant", "content": "Yes"}, *opening]
+
+    await gateway.ask(Payment("a"), messages=opening)
+    await gateway.ask(Payment("b"), messages=continued)
+    await gateway.ask(Payment("a"), messages=continued)
+
+    uses_cache = [question.get("cache_prompt", True) for question in server.asked]
+    assert uses_cache == [False, False, True]
 
 
 def test_cache_salts__processes__agree_only_with_the_same_key():
