@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
 
+from rackstream.chain.contracts import ZERO_ADDRESS
 from rackstream.features.trades.reader import PostedShareOffer, TradeBook
 from rackstream.formatting import cents, counted, share_count
 from rackstream.types import Address
@@ -68,6 +69,13 @@ class ListSale:
     rows: Mapping[Address, int]
     price_usd6: int
     expires_at: int
+
+    def unlisted(self, book: TradeBook, now: int) -> list[Allocation]:
+        """Find the wallets without a row that have bought privately, or still can."""
+        wallets = self._offers_by_taker(book).keys() - self.units.keys() - {ZERO_ADDRESS}
+        nothing = dict.fromkeys(sorted(wallets), 0)
+        found = replace(self, units=nothing, rows=nothing).allocations(book, now)
+        return [row for row in found if row.bought or row.open_offers]
 
     def allocations(self, book: TradeBook, now: int) -> list[Allocation]:
         offers = self._offers_by_taker(book)

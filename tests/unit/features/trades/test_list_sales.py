@@ -127,6 +127,68 @@ def test_sell_list__wallet_left_the_list__names_its_open_offer(marketplace, sell
     assert "Your offer to sell 200 shares at $30.00 stays open" in printed
 
 
+def test_sell_list__only_a_row_was_removed__names_its_open_offer(marketplace, sell_list, shares):
+    sell_list(shares)
+
+    printed = sell_list({marketplace.newcomer: 400})
+
+    assert f"open offers: {marketplace.other_holder.address}. To withdraw" in printed
+
+
+@pytest.fixture
+def second_wallet(marketplace):
+    """Another wallet of the newcomer."""
+    identity = marketplace.scenario.system.identity
+    wallet = marketplace.customer
+    investor = identity.attestationOf(marketplace.newcomer).investorId
+    marketplace.scenario.attest(wallet, investorId=investor)
+    return wallet
+
+
+@pytest.mark.parametrize("bought", [0, 150, 400])
+def test_sell_list__wallet_was_replaced__is_refused(marketplace, sell_list, second_wallet, bought):
+    sell_list({marketplace.newcomer: 400})
+    if bought:
+        marketplace.run(f"trade buy 1 --shares {bought}", marketplace.newcomer)
+    height = chain.blocks.height
+
+    with pytest.raises(click.ClickException, match=f"{marketplace.newcomer} .* number {bought},"):
+        sell_list({second_wallet: 400})
+
+    assert chain.blocks.height == height
+
+
+def test_sell_list__both_wallets_are_listed__offers_only_the_rest(
+    marketplace, sell_list, second_wallet
+):
+    sell_list({marketplace.newcomer: 400})
+    marketplace.run("trade buy 1 --shares 150", marketplace.newcomer)
+
+    sell_list({marketplace.newcomer: 150, second_wallet: 250})
+
+    assert open_offers(marketplace) == {(second_wallet.address, 250, 30)}
+
+
+def test_sell_list__another_run_posts_the_same_offers_first__says_so(
+    marketplace, sell_list, shares, monkeypatch
+):
+    marketplace.approve_all(marketplace.holder)
+    plan = list_planner.ListPlanner.plan
+
+    async def overtaken(planner):
+        planned = await plan(planner)
+        for step in planned.steps:
+            marketplace.holder.transfer(step.to, 0, data=step.data)
+        return planned
+
+    monkeypatch.setattr(list_planner.ListPlanner, "plan", overtaken)
+
+    with pytest.raises(click.ClickException, match="another transaction has done all or part"):
+        sell_list(shares)
+
+    assert len(open_offers(marketplace)) == 2
+
+
 def test_sell_list__ruinous_price__warns_first(sell_list, shares):
     assert "Price far below book value" in sell_list(shares, "--price 0.03 --dry-run")
 

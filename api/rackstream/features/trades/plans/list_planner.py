@@ -31,7 +31,7 @@ from rackstream.features.trades.plans.other_offers import Deal, with_other_offer
 from rackstream.features.trades.plans.planner import TradePlanner
 from rackstream.features.trades.plans.price_guard import with_price_guard
 from rackstream.features.trades.reader import PostedShareOffer, ShareOfferReader, short_id
-from rackstream.formatting import counted, price, share_count, shares, utc
+from rackstream.formatting import abridged, counted, price, share_count, shares, utc
 from rackstream.types import UINT64_MAX, ClusterId
 
 MAX_INVESTORS: Final = 1_000
@@ -70,6 +70,8 @@ class ListPlanner:
             for offer in row.open_offers
             if offer is not row.right_offer(sale.price_usd6)
         ]
+        unlisted = sale.unlisted(await self._trades.book(), await self._platform.now())
+        await self._require_no_replaced_wallet(new, unlisted)
         await self._require_buyers(allocations, new)
         posts = [self._post(row) for row in new]
         if outdated:
@@ -78,7 +80,7 @@ class ListPlanner:
         else:
             plan = Plan.of(await self._approval(allocations, new), *posts)
         if not plan.steps:
-            return plan
+            return replace(plan, note=_describe_open(unlisted))
         plan = replace(plan, terms=[describe_progress(allocations)])
         return await self._reviewed(plan, allocations, new) if new else plan
 
@@ -100,7 +102,8 @@ class ListPlanner:
         offer = self._offer(row, row.unpaid)
         cost = price(offer.quote_usd6(row.unpaid))
         text = f"Offer {share_count(row.unpaid)} for {cost} to {row.wallet}."
-        return replace(self._trades.market.step("post", astuple(offer), text=text), gas=_STEP_GAS)
+        step = self._trades.market.step("post", astuple(offer), text=text)
+        return replace(step, gas=_STEP_GAS, skip_on="OfferBook_AlreadyPosted")
 
     def _cancel(self, offer: PostedShareOffer) -> Step:
         text = (
@@ -121,6 +124,24 @@ class ListPlanner:
         share = await self._platform.share(offer.cluster_id)
         now = await self._platform.now()
         return await self._allowances.for_trade(offer.maker, offer, units, share, now)
+
+    async def _require_no_replaced_wallet(
+        self, new: Sequence[Allocation], unlisted: Sequence[Allocation]
+    ) -> None:
+        """An investor whose row has got another wallet could otherwise buy its shares twice."""
+        if not new or not unlisted:
+            return
+        wallets = [row.wallet for row in (*new, *unlisted)]
+        known = await read_each(
+            self._platform.identity, "attestationOf", of=wallets, block="latest"
+        )
+        rows = {known[row.wallet].investorId: row for row in new}
+        bad = BadRows()
+        for old in unlisted:
+            investor = known[old.wallet].investorId
+            if any(investor) and investor in rows:
+                bad.refuse(rows[investor].row, _describe_replaced(old))
+        bad.require_none()
 
     async def _require_buyers(
         self, allocations: Sequence[Allocation], new: Sequence[Allocation]
@@ -213,3 +234,22 @@ class ListPlanner:
         return await with_price_guard(
             plan, deal, self._platform, offers=self._offers, notices=notices
         )
+
+
+def _describe_replaced(old: Allocation) -> str:
+    state = f"has bought {share_count(old.bought)}" if old.bought else "has an open offer"
+    return (
+        f"this investor’s other wallet {old.wallet} {state} from you, but is not in the list. Add"
+        f" it with the number {shares(old.bought)}, and give this row only the shares that the"
+        " investor is still to buy"
+    )
+
+
+def _describe_open(unlisted: Sequence[Allocation]) -> str | None:
+    wallets = [row.wallet for row in unlisted if row.open_offers]
+    if not wallets:
+        return None
+    return (
+        f"Wallets that are not in the list still have open offers: {', '.join(abridged(wallets))}."
+        " To withdraw one, list its wallet with the shares that it has bought, or with 0."
+    )
