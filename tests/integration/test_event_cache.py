@@ -13,7 +13,7 @@ from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import ContractRecord
 from rackstream.chain.node import LOGS_METHOD
 from rackstream.chain.scanning import event_cache, event_tables, rescans
-from rackstream.errors import ChainUnavailable, NodeRefused
+from rackstream.errors import ChainRateLimited, ChainUnavailable, NodeRefused
 from tests.support.chain.lagging import misnumbering
 from tests.support.chain.own_node import Node
 
@@ -184,6 +184,74 @@ async def test_read__interrupted__shows_progress_and_continues(read, monkeypatch
     failed_at, resumed_at = first_blocks[5:7]
     assert failed_at == resumed_at == 5 * BLOCKS_PER_REQUEST + 1
     assert read.messages[0].startswith("Reading past events: 300 of at most")
+
+
+@pytest.fixture
+def read_from_two(node, deployment, monkeypatch):
+    """Reads the cached blocks of the oracle. The two nodes' answers pass through two functions."""
+    request = log_reader.LogReader._request
+
+    async def read(first_answer, second_answer):
+        client = ChainClient.for_deployment(deployment, node.url, node.url)
+        answers = dict(zip(client.nodes, (first_answer, second_answer), strict=True))
+
+        async def answer(reader, wanted, first, last):
+            logs = await request(reader, wanted, first, last)
+            return answers[reader.node](logs, range(first, last + 1))
+
+        monkeypatch.setattr(log_reader.LogReader, "_request", answer)
+        try:
+            await client.block()
+            return await client.logs(addresses=[ORACLE], topics=(), from_block=1, to_block=500)
+        finally:
+            monkeypatch.setattr(log_reader.LogReader, "_request", request)
+            await client.close()
+
+    return read
+
+
+def whole(logs, blocks):
+    return logs
+
+
+def only_the_first_block(logs, blocks):
+    return [log for log in logs if log.block_number == 1]
+
+
+@pytest.mark.parametrize("answers", [(only_the_first_block, whole), (whole, only_the_first_block)])
+async def test_read__one_of_two_nodes_omits_events__caches_them_all(read, read_from_two, answers):
+    found = await read_from_two(*answers)
+
+    assert len(found) > 1
+    assert await read(ORACLE, last=500) == Reading(found, requests=0)
+
+
+async def test_read__the_second_node_fails__asks_it_only_once(read, read_from_two):
+    asked = []
+
+    def fail(logs, blocks):
+        asked.append(blocks)
+        raise ChainRateLimited("second", "too many requests")
+
+    found = await read_from_two(whole, fail)
+
+    assert found == (await read(ORACLE, last=500)).events
+    assert len(asked) == 1
+
+
+async def test_read__the_second_node_allows_tiny_ranges__does_not_wait_for_it(read, read_from_two):
+    served = []
+
+    def refuse_ranges(logs, blocks):
+        if len(blocks) > 2:
+            raise NodeRefused(LOGS_METHOD, -32602, "the range is too large")
+        served.append(blocks)
+        return logs
+
+    found = await read_from_two(whole, refuse_ranges)
+
+    assert found == (await read(ORACLE, last=500)).events
+    assert len(served) < 50
 
 
 async def test_read__after_a_deep_reorganisation__forgets_the_old_events(read, node):

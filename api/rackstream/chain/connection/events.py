@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import math
+import time
 from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Any
+from typing import Any, Final
 
 from rackstream.chain.block_time import MAX_LAG
 from rackstream.chain.connection.memory import ChainMemory
@@ -23,6 +24,12 @@ from rackstream.errors import (
 )
 from rackstream.types import Address
 
+_COMPARED_REQUESTS: Final = 10
+"""The most requests to a second node for one range. More would slow a scan down too much."""
+
+_SPARED_SECONDS: Final = 600
+"""A second node that has failed, or needs more requests, is not compared for this long."""
+
 
 class EventClient(StateClient):
     def __init__(
@@ -37,6 +44,7 @@ class EventClient(StateClient):
     ) -> None:
         super().__init__(urls, chain_id, timeout_seconds, on_switch, is_following=is_following)
         self.log_readers = {node: LogReader(node, origin) for node in self.nodes}
+        self._spared_until = dict.fromkeys(self.nodes, -math.inf)
         self._cache: EventCache | None = None
         self.journal = TransactionJournal(None, _log)
         self.gaps = 0
@@ -163,6 +171,36 @@ class EventClient(StateClient):
         """Cache a fact about an event. It must be JSON, and follow from the event's block."""
         if self._cache is not None:
             self._cache.remember(kind, log, fact)
+
+    async def read_compared_logs(
+        self, wanted: LogFilter, first: int, last: int, is_newest_first: bool
+    ) -> tuple[list[Log], int]:
+        """Like `read_logs`, but add the events that only a second node has. Many events have no
+        total that would reveal their absence later."""
+        logs, count = await self.read_logs(wanted, first, last, is_newest_first)
+        start = last - count + 1 if is_newest_first else first
+        for node in self._usable()[1:]:
+            if node.failure is None and time.monotonic() >= self._spared_until[node]:
+                others = await self._read_briefly(node, wanted, range(start, start + count))
+                if others is not None:
+                    return merged(others, logs, lambda log: log), count
+                self._spared_until[node] = time.monotonic() + _SPARED_SECONDS
+        return logs, count
+
+    async def _read_briefly(self, node: Node, wanted: LogFilter, blocks: range) -> list[Log] | None:
+        """Read a range from one node. Returns None if it fails, or needs too many requests."""
+        found: list[Log] = []
+        first = blocks.start
+        with suppress(RackstreamError):
+            for _ in range(_COMPARED_REQUESTS):
+                logs, count = await self.log_readers[node].read(
+                    wanted, first, blocks[-1], is_newest_first=False
+                )
+                found += logs
+                first += count
+                if first == blocks.stop:
+                    return found
+        return None
 
     async def read_logs(
         self, wanted: LogFilter, first: int, last: int, is_newest_first: bool

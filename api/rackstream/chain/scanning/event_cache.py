@@ -80,6 +80,10 @@ class EventSource(CodeRunner, Protocol):
         self, wanted: LogFilter, first: int, last: int, is_newest_first: bool
     ) -> tuple[list[Log], int]: ...
 
+    async def read_compared_logs(
+        self, wanted: LogFilter, first: int, last: int, is_newest_first: bool
+    ) -> tuple[list[Log], int]: ...
+
 
 def path_of(deployment: Deployment) -> Path:
     origin = deployment.origin.tx_hash[2:18] if deployment.origin else "none"
@@ -453,7 +457,7 @@ class EventCache:
         max_addresses = max(MAX_ADDRESSES, len(needed))
         addresses = list(dict.fromkeys([*needed, *others]))[:max_addresses]
         wanted = LogFilter(addresses, [])
-        logs, count = await client.read_logs(wanted, first, last, is_newest_first)
+        logs, count = await client.read_compared_logs(wanted, first, last, is_newest_first)
         if is_newest_first:
             first = last - count + 1
         else:
