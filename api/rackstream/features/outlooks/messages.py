@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from rackstream.domain.revenue.outlook.case import Case
 from rackstream.features.clusters.outlook import RENT_CHANGES_BPS, Outlook, return_of
 from rackstream.features.income.check import describe_check, title_of
-from rackstream.formatting import CENT, counted, dollars, percent, price, utc
+from rackstream.formatting import cents, counted, dollars, percent, price, utc
 from rackstream.types import EPOCH_SECONDS
 
 if TYPE_CHECKING:
@@ -164,6 +164,4 @@ def _token_price(usd6: int | None) -> str:
 
 
 def _cents(usd6: int | None) -> str:
-    if usd6 is None:
-        return "–"
-    return price(usd6) if usd6 < CENT else dollars(usd6)
+    return "–" if usd6 is None else cents(usd6)

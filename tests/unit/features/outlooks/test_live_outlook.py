@@ -92,6 +92,17 @@ async def test_payers__page_rest_and_command__agree_and_follow_new_blocks(
     assert page.count("not advice") == 1
 
 
+def test_view__rent_between_two_cents__is_rounded_to_the_nearest(
+    import_command, terminal, income_cluster
+):
+    """The one busy GPU-hour has earned $1 so far."""
+    terminal.ok("income pay 1 --dollars 1.036 --kind lease", income_cluster.customer)
+
+    shown = " ".join(terminal.ok("cluster view 1 --details").split())
+
+    assert "Revenue per busy GPU-hour $2.04" in shown
+
+
 async def test_yield__related_and_prepaid_income__is_left_out(
     import_command, record, income_cluster, terminal, operator
 ):
