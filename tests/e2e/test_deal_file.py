@@ -186,14 +186,14 @@ def test_create__a_file_that_cannot_be_financed__is_refused_before_anything_is_s
         platform.create_cluster(file=path, holders={ALICE: 1_100}, share_price=100)
 
 
-def test_outlook__five_years_of_rent_prepaid__is_the_same_in_all_cases(platform, tmp_path, caplog):
+def test_outlook__five_years_of_rent_prepaid__is_the_same_in_all_cases(platform, tmp_path):
     platform.create_cluster(file=write_deal(tmp_path)).send()
     platform.prepay("SPV", dollars=8 * 1.50 * 24 * 1_825, days=1_825).send()
     platform.simulate("SPV", days=35, utilisation=1, revenue=0)
 
-    flat, *falling = platform.outlook("SPV", file="deal.toml").cases
+    flat, *falling = platform.outlook("SPV").cases
 
     assert [case.default_month for case in falling] == [None, None]
     assert [case.return_bps for case in falling] == pytest.approx([flat.return_bps] * 2, abs=5)
-    # A live cluster's outlook ignores `file`, and its warning names the right call.
-    assert "rackstream.outlook(file)" in caplog.text
+    with pytest.raises(InvalidInput, match=r"rackstream\.outlook\(file\)"):
+        platform.outlook("SPV", file="deal.toml")

@@ -6,7 +6,6 @@ from collections.abc import Iterable
 
 from rackstream.errors import InvalidInput
 from rackstream.library import values
-from rackstream.library.calls import log
 
 
 def listed(given: object) -> list[object]:
@@ -27,15 +26,11 @@ def as_typed(**given: object) -> dict[str, str]:
         if name == "rent" and len(entries) > 1:
             typed["rents"] = " ".join(_rent(entry) for entry in entries)
             continue
-        if len(entries) > 1:
-            log.warning(
-                f"{keyword} is a list, but only its last value, {entries[-1]}, is used. To compare"
-                " its values, make one call for each."
-            )
+        entry = values.only(keyword, entries)
         if name in ("utilisation", "rent_change"):
-            typed[name] = values.percentage(name, entries[-1], is_one_all=name == "utilisation")
+            typed[name] = values.percentage(name, entry, is_one_all=name == "utilisation")
         else:
-            typed[name] = values.number(name, entries[-1])
+            typed[name] = values.number(name, entry)
     return typed
 
 
