@@ -48,8 +48,8 @@ class Declaration:
         return _admits(self.signature.parameters[keyword].annotation, values.HasAddress)
 
     def keywords(self, arguments: Sequence[object], given: Mapping[str, object]) -> dict[str, Any]:
-        """Name all arguments of a call, and resolve their aliases. Raises InvalidInput if two of
-        them mean the same parameter."""
+        """Turn a call's positional and keyword arguments into the library's keywords. Raises
+        InvalidInput if two arguments set the same parameter."""
         parameters = self.signature.parameters
         aliases = {**values.cluster_alias(parameters), **self.aliases}
         if "who" in parameters and "sender" not in parameters:

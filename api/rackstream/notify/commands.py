@@ -139,8 +139,9 @@ def _default_state(
     folder = user_data_path("rackstream") / "watch"
     group = digest(*destinations)
     name = f"{digest(*accounts, *destinations)}.json"
-    # A stored file's name may lack the group.
-    return folder / f"{group}-{name}", [*folder.glob(name), *folder.glob(f"{group}-*.json")]
+    # Existing files may be named without the prefix of their destinations.
+    related = [*folder.glob(name), *folder.glob(f"{group}-*.json")]
+    return folder / f"{group}-{name}", related
 
 
 @contextmanager

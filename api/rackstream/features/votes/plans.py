@@ -144,7 +144,7 @@ async def propose(
     action = f"Put this to the vote of cluster {cluster_id}."
     title = _title("Propose", decisions)
     delegation = await _self_delegation(seat, proposer)
-    if not await _qualifies(platform, seat, proposer, delegates_first=delegation is not None):
+    if not await _can_propose_now(platform, seat, proposer, will_delegate=delegation is not None):
         return Plan.of(delegation, terms=terms, later=[action], title=title)
     arguments = targets, [0] * len(calls), calldatas
     # The id is the hash of calls and text, and can be used only once.
@@ -350,11 +350,11 @@ async def _self_delegation(seat: Seat, holder: Address) -> Step | None:
     return _delegation(seat, holder, holder) if is_needed else None
 
 
-async def _qualifies(
-    platform: Platform, seat: Seat, proposer: Address, *, delegates_first: bool
+async def _can_propose_now(
+    platform: Platform, seat: Seat, proposer: Address, *, will_delegate: bool
 ) -> bool:
-    """Whether `proposer` can propose before its self-delegation is mined. Raises VoteRefused if it
-    would have too few votes even afterwards."""
+    """Return True for an officer, or a holder with enough votes. Return False for a holder who will
+    have enough after delegating to itself. Raises VoteRefused for anybody else."""
     if await is_officer(platform, seat, proposer):
         return True
     if await platform.get(Offering).state_of(seat.cluster_id) < OfferingState.SOLD:
@@ -365,7 +365,7 @@ async def _qualifies(
     if (votes := await share.read("getVotes", proposer)) >= needed:
         await _wait_until_counted(seat, proposer, needed)
         return True
-    if delegates_first:
+    if will_delegate:
         votes += await share.balance_of(proposer)
     if votes < needed:
         raise VoteRefused(

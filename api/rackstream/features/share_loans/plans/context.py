@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import wraps
 from typing import Any, Concatenate, ParamSpec
 
@@ -139,20 +139,26 @@ class ShareLoanContext:
         skip_on: str | None = None,
         **fields: Any,
     ) -> Plan:
-        """Plan a contract call. It is simulated, unless it must wait for the step `approval`."""
+        """Plan one call of the contract's `function`, which `text` describes to the signer.
+
+        `approval` is a token approval to send first. Without one, the call is simulated now; with
+        one, it could not succeed yet. `fields` are passed on to the Plan.
+        """
         if approval is None:
             await self.simulate(function, *arguments)
         action = self.contract.step(function, *arguments, text=text, skip_on=skip_on)
-        approves_dollars = approval is not None and approval.to == self.platform.stablecoin.address
-        recheck = self._require_no_new_offer if approves_dollars else None
-        return Plan.of(approval, action, recheck=recheck, **fields)
+        plan = Plan.of(approval, action, **fields)
+        if approval is not None and approval.to == self.platform.stablecoin.address:
+            return replace(plan, recheck=self._require_no_new_offer)
+        return plan
 
     def _offered_usd6(self) -> int:
         offers = self.book.open_offers(self.moment.time)
         return sum(offer.left_usd6 for offer in offers if offer.terms.maker == self.account)
 
     async def _require_no_new_offer(self) -> None:
-        """An approval replaces the one before it, which a newer offer of the account would need."""
+        """Refuse an approval that was planned before the account's newest offer. It would overwrite
+        the larger allowance that this offer needs."""
         current = await ShareLoanContext.open(self.platform, self.account)
         if current._offered_usd6() > self._offered_usd6():
             raise OutOfDate(
