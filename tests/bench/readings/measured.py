@@ -23,7 +23,7 @@ def two_portfolios(portfolio: Callable[[str], object], proxy_url: str) -> None:
     """Read a portfolio before and after a payment. Another process pays, without the proxy."""
     readings = []
     for _ in range(2):
-        payment = f"income pay 1 --dollars 100 --ref {time.time_ns()}"
+        payment = f"income pay 1 --dollars 100 --ref {time.time_ns()} --again"
         for line in ("dev mint --to TEST::0 --dollars 100", payment):
             command = [sys.executable, "-m", "rackstream", *line.split(), "--yes"]
             subprocess.run(command, check=True)

@@ -11,9 +11,10 @@ import pytest
 from ape import chain
 
 from rackstream.chain.abi import contract_abi
+from rackstream.formatting import CENT, utc
 from tests.support.contracts import raising
 from tests.support.contracts.reporters import BOND
-from tests.support.contracts.scenario import SHARE, USD
+from tests.support.contracts.scenario import SHARE
 from tests.support.deployments.fixtures import record, records, terminal  # noqa: F401
 from tests.support.features.owners import days_later
 from tests.support.operating.faulty import Faulty
@@ -280,18 +281,19 @@ def test_payment__waits_behind_an_order_lost_in_a_reorganisation__is_made_once(
 
 @pytest.fixture
 def import_lines(faulty_provider, operator, tmp_path):
-    """Imports lines by number. Line n has 10**n dollars, so the sum counts each one's payments."""
+    """Imports lines by number. Line n has 10**n cents, so the sum counts each one's payments."""
+    day = utc(chain.pending_timestamp + 3_600)[:10]
 
     def run(numbers):
-        rows = "".join(f"2026-01-01,{10**number},R-{number}\n" for number in numbers)
+        rows = "".join(f"{day},{10**number / 100:.2f},R-{number}\n" for number in numbers)
         (tmp_path / "file").write_text(f"date,amount,reference\n{rows}")
         return faulty_provider.run(f"income import 2 {tmp_path / 'file'} --other-account", operator)
 
     return run
 
 
-def received_dollars(recorded_scenario):
-    return recorded_scenario.system.waterfall.state(2).received // USD
+def received_cents(recorded_scenario):
+    return recorded_scenario.system.waterfall.state(2).received // CENT
 
 
 @pytest.mark.property
@@ -299,19 +301,19 @@ def received_dollars(recorded_scenario):
 def test_import__killed_and_repeated_in_any_order__pays_each_line_once(
     faulty_provider, import_lines, recorded_scenario, seed
 ):
-    """Line n pays 10**n dollars, so each digit of the total counts the payments of one line."""
+    """Line n pays 10**n cents, so each digit of the total counts the payments of one line."""
     order = random.Random(seed)
     output = kill_and_repeat(
         faulty_provider, seed, lambda: import_lines(order.sample(range(6), 6)), max_transactions=7
     )
-    assert received_dollars(recorded_scenario) == 111_111, output
+    assert received_cents(recorded_scenario) == 111_111, output
 
 
 @pytest.mark.parametrize("has_journal", [True, False])
 def test_import__lines_wait_behind_two_lost_ones__are_not_paid_again(
     faulty_provider, import_lines, recorded_scenario, has_journal
 ):
-    """Line n pays 10**n dollars, so each digit of the total counts the payments of one line."""
+    """Line n pays 10**n cents, so each digit of the total counts the payments of one line."""
     faulty_provider.fates = ["sent", "sent", "dropped", "dropped", "sent", "sent", "sent"]
     import_lines(reversed(range(6)))
     if not has_journal:
@@ -319,13 +321,13 @@ def test_import__lines_wait_behind_two_lost_ones__are_not_paid_again(
 
     output = import_lines(range(6))
 
-    assert received_dollars(recorded_scenario) == 111_111, output
+    assert received_cents(recorded_scenario) == 111_111, output
 
 
 def test_import__the_cache_lacks_payments__sends_nothing_until_it_is_repaired(
     faulty_provider, import_lines, recorded_scenario
 ):
-    """Lines 0, 1 and 2 pay $1, $10 and $100. With `omitted = 1` the provider omits every event."""
+    """Lines 0, 1 and 2 pay 1, 10 and 100 cents. With `omitted = 1`, every event is omitted."""
     import_lines(range(2))
     faulty_provider.change_machine()
     # Make the payments 400 blocks old, so that the provider's false answer is cached.
@@ -333,8 +335,8 @@ def test_import__the_cache_lacks_payments__sends_nothing_until_it_is_repaired(
         chain.provider.make_request("anvil_mine", [hex(20), hex(2)])
     faulty_provider.omitted = 1
 
-    assert "income add up to $0.00, but the contract reports $11.00" in import_lines(range(3))
+    assert "income add up to $0.00, but the contract reports $0.11" in import_lines(range(3))
     faulty_provider.omitted = 0
     assert "so all are read again" in import_lines(range(3))
     assert "so all are read again" not in import_lines(range(3))
-    assert received_dollars(recorded_scenario) == 111
+    assert received_cents(recorded_scenario) == 111

@@ -14,6 +14,7 @@ VERBS = {
     "share transfer": ("holder", "1 --to {ben} --shares 100"),
     "share limits set": ("issuer", "1 --max-shares 2000"),
     "income pay": ("customer", "1 --dollars 500 --ref INV-1"),
+    "income pay 1": ("customer", "--dollars 500"),
     "income prepay": ("customer", "1 --dollars 500 --days 30"),
     "payment deposit": ("customer", "7"),
     "trade sell": ("holder", "1 --shares 100 --price 30"),
@@ -87,7 +88,7 @@ def test_send__the_account_sends_something_unrelated__takes_the_next_nonce(
     assert unissued_share.balanceOf(marketplace.newcomer) == 100 * SHARE
 
 
-@pytest.mark.parametrize("line", ["income pay 1 --dollars 7", "payment deposit 7 --again"])
+@pytest.mark.parametrize("line", ["income pay 1 --dollars 7 --again", "payment deposit 7 --again"])
 def test_send__a_repetition_is_intended__both_runs_pay(terminal, marketplace, line):
     before = marketplace.stablecoin.balanceOf(marketplace.customer)
 

@@ -4,17 +4,20 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Sequence
+from dataclasses import replace
 from typing import Final
 
 from rackstream.chain.contracts import DecodedEvent, totals
 from rackstream.chain.contracts.prepayments import Prepayments, read_prepaid
+from rackstream.chain.plan import Plan
 from rackstream.chain.platform import Platform
 from rackstream.domain.revenue.outside_income import is_sales_line, line_id, payment_id, unpack_line
-from rackstream.domain.terms import Risk, grave_risk, ordinary_risk
+from rackstream.domain.terms import ordinary_risk
 from rackstream.errors import EventsUnavailable
 from rackstream.features.income.repeats import PastWires, Wire
+from rackstream.features.income.sources import PayerReader
 from rackstream.features.income.statements.lines import Line, Paid
-from rackstream.types import DAY_SECONDS, Address
+from rackstream.types import DAY_SECONDS, Address, ClusterId
 
 _MAX_TIMED: Final = 100
 """Only this many payments are compared by their arrival, because each can take a request."""
@@ -34,21 +37,24 @@ async def paid_with(platform: Platform, cluster_id: int, reference: bytes) -> Co
     return paid
 
 
-async def repeat_warnings(platform: Platform, cluster_id: int, new: Wire) -> list[Risk]:
-    """Warn if a new payment has the amount, and about the day, of an earlier one."""
+async def guard_against_repeat(
+    platform: Platform, plan: Plan, *, cluster_id: int, payer: Address, new: Wire
+) -> Plan:
+    """Make a plan need `--again` if the payer has paid the same amount on about the same day. A
+    cluster's officers forward the same customers' money, so they count as one payer."""
     try:
-        payments = await _read(platform, cluster_id, amounts={new.usd6})
+        block = await platform.client.scanned_head()
+        officers = await PayerReader(platform).officers(ClusterId(cluster_id), block.number)
+        payers = officers if payer in officers else {payer}
+        payments = await _read(platform, cluster_id, amounts={new.usd6}, payers=payers)
     except (totals.MissingEvents, EventsUnavailable):
-        return [ordinary_risk("the node lacks past events, so this was not checked for a repeat.")]
+        risk = ordinary_risk("the node lacks past events, so this was not checked for a repeat.")
+        return replace(plan, terms=[*plan.terms, risk])
     past = PastWires(wire for paid in payments.values() for wire in paid.wires)
-    if earlier := past.repeated_by(new):
-        return [
-            grave_risk(
-                f"this money may be paid twice: {earlier.describe()}. Sign only if this is"
-                " another payment."
-            )
-        ]
-    return []
+    earlier = past.repeated_by(new)
+    if earlier is None or plan.done_before:
+        return plan
+    return replace(plan, done_before=f"This money may be paid twice: {earlier.describe()}.")
 
 
 async def read_payments(
@@ -76,13 +82,17 @@ async def _read(
     amounts: Collection[int],
     aliases: Collection[bytes] = (),
     listed: Collection[bytes] = (),
+    payers: Collection[Address] | None = None,
 ) -> dict[bytes, Paid]:
-    """Only payments of these `amounts` get `wires`, and only the `aliases` get `on_day`."""
+    """Only payments of these `amounts` get `wires`, and only the `aliases` get `on_day`. Without
+    `payers`, everybody's payments are read."""
     payments: dict[bytes, Paid] = {}
     timed = []
     releaser = platform.find(Prepayments)
     for event in reversed(await totals.income(platform, cluster_id).events()):
         if releaser and event.fields["payer"] == releaser.address:
+            continue
+        if payers is not None and event.fields["payer"] not in payers:
             continue
         key = payment_id(event.fields["ref"])
         usd6 = event.fields["amountUsd6"]
@@ -103,6 +113,8 @@ async def _read(
         second = await _time_of(platform, event)
         paid.wires.append(Wire.sent_at(event.fields["amountUsd6"], second, days))
     for prepayment in (await read_prepaid(platform, cluster_id)).prepayments:
+        if payers is not None and prepayment.payer not in payers:
+            continue
         key = payment_id(prepayment.ref)
         paid = payments.setdefault(key, Paid())
         paid.usd6 += prepayment.amount_usd6

@@ -15,7 +15,7 @@ from rackstream.domain.signing.codec import reference_of
 from rackstream.domain.telemetry.epochs import epoch_start
 from rackstream.domain.terms import grave_risk, ordinary_risk
 from rackstream.errors import Conflict, ContractReverted, InvalidInput
-from rackstream.features.income.references import paid_with, repeat_warnings
+from rackstream.features.income.references import guard_against_repeat, paid_with
 from rackstream.features.income.repeats import Wire
 from rackstream.features.income.sources import PayerReader
 from rackstream.features.shares.payment_risks import PaymentRisks
@@ -113,14 +113,16 @@ async def plan_deposit(platform: Platform, cluster_id: int, new: Prepayment) -> 
         reference,
         text=f"Prepay {price(new.amount_usd6)} to cluster {cluster_id}.",
     )
-    terms = list(_terms(new, live_at=epoch_start(Epoch(cluster.first_epoch))))
-    terms += await repeat_warnings(platform, cluster_id, Wire.of_prepayment(new))
-    return Plan.of(
+    plan = Plan.of(
         deposit,
-        terms=terms,
+        terms=list(_terms(new, live_at=epoch_start(Epoch(cluster.first_epoch)))),
         done_before=done_before,
         summary=_summary(cluster_id, new),
         invests_in=[cluster_id],
+    )
+    wire = Wire.of_prepayment(new)
+    return await guard_against_repeat(
+        platform, plan, cluster_id=cluster_id, payer=new.payer, new=wire
     )
 
 

@@ -63,7 +63,7 @@ def test_compare__a_top_up__goes_to_the_reference_that_was_paid():
     [(None, range(100, 101), 40), (None, range(100, 110), 80), ("A", range(100, 101), 80)],
     ids=["a smaller row", "a longer period", "a larger row with a reference"],
 )
-def test_compare__a_paid_row_has_vanished_in_lesser_doubt__only_warns(reference, days, usd6):
+def test_compare__a_paid_row_has_vanished_in_lesser_doubt__is_doubted(reference, days, usd6):
     """A row of 50 for day 100, without a reference, was paid. The new file lacks it."""
     payments = {line_id(stand_in(day=100, usd6=50, number=1)): Paid(usd6=50, days=range(100, 101))}
     row = Line(
@@ -75,9 +75,9 @@ def test_compare__a_paid_row_has_vanished_in_lesser_doubt__only_warns(reference,
 
     found = compare([row], payments, {})
 
-    (warning,) = found.warnings
+    (doubt,) = found.doubts
     assert found.due == {row: usd6}
-    assert "for a row that this file lacks" in warning
+    assert "for a row that this file lacks" in doubt
 
 
 def test_compare__the_days_other_payment_has_a_reference__raises_no_doubt():
@@ -85,4 +85,4 @@ def test_compare__the_days_other_payment_has_a_reference__raises_no_doubt():
     row = Line(stand_in(day=100, usd6=80, number=1), range(100, 101), 80, has_reference=False)
     found = compare([row], {line_id("A"): Paid(usd6=50, days=range(100, 101))}, {})
     assert found.due == {row: 80}
-    assert found.warnings == []
+    assert found.doubts == []

@@ -3,7 +3,7 @@
 from concurrent.futures import ThreadPoolExecutor
 from math import ceil
 from typing import NamedTuple
-from unittest.mock import AsyncMock, Mock
+from unittest.mock import AsyncMock, Mock, patch
 
 import pytest
 from ape import chain
@@ -14,6 +14,7 @@ from rackstream.chain.signer import AccountSigner, NotMined
 from rackstream.chain.views import IncomeKind
 from rackstream.domain.revenue.outside_income import line_id, pack_line_id
 from rackstream.errors import NodeRefused
+from rackstream.features.income.plans import imports
 from rackstream.features.income.plans.imports import doubtful_nonces
 from rackstream.kit.cli import run
 from tests.support.contracts.scenario import USD
@@ -23,6 +24,13 @@ from tests.unit.features.income.test_statement_file import vast
 class ImportResult(NamedTuple):
     paid_usd: float
     output: str
+
+
+@pytest.fixture(autouse=True)
+def old_cluster():
+    """The statements below have fixed dates, which lie before the test chain's first day."""
+    with patch.object(imports, "_date_doubts", AsyncMock(return_value=[])):
+        yield
 
 
 @pytest.fixture
@@ -140,7 +148,30 @@ def test_import__the_same_text_in_another_month__is_paid_once_as_advised(run_imp
     assert run_import(second, "--new Rent@2026-02-01").paid_usd == 5
     assert "1 paid before, 0 changed" in run_import(second).output
     assert run_import(first + second, "--instalments --top-up").paid_usd == 0
-    assert "B may be paid twice" in run_import("2026-02-01,5,B\n", "--dry-run").output
+
+
+def test_import__a_paid_amount_under_another_reference__stops_until_it_is_settled(run_import):
+    run_import("2026-01-01,5,INV-1\n")
+    bank = "2026-01-03,5,FT1\n2026-01-03,20,FT2\n"
+
+    paid, output = run_import(bank)
+
+    assert paid == 0
+    assert "FT1 may be paid twice" in output
+    assert run_import(bank, "--not-income FT1").paid_usd == 20
+    assert run_import(bank, "--expect 5").paid_usd == 5
+
+
+def test_import__a_total_that_disagrees__stops_only_while_a_line_is_due(run_import):
+    text = "2026-01-01,9,A\nTotal,7,\n"
+
+    paid, output = run_import(text)
+
+    assert paid == 0
+    assert "the total is $7.00" in output
+    assert "add --expect 9.00" in output
+    assert run_import(text, "--expect 9.00").paid_usd == 9
+    assert "nothing sent: the statement has no new line" in run_import(text).output
 
 
 def test_import__an_expected_sum__is_the_only_one_that_is_sent(run_import):
@@ -150,15 +181,19 @@ def test_import__an_expected_sum__is_the_only_one_that_is_sent(run_import):
     assert run_import("2026-01-01,5,A\n", "--expect 5").paid_usd == 5
 
 
-def test_import__more_than_the_gpus_could_earn__warns_above_the_question(
+def test_import__more_than_the_gpus_could_earn__needs_the_expected_sum(
     run_import, income_cluster, operator
 ):
     income_cluster.scenario.give_usd(operator, 10**7 * USD)
-    _, output = run_import("2026-01-01,10000000,A\n")
+    assert run_import("2026-01-01,10000000,A\n").paid_usd == 0
+
+    paid, output = run_import("2026-01-01,10000000,A\n", "--expect 10000000")
+
+    assert paid == 10**7
     assert "would earn only" in output.partition("Sign?")[0].splitlines()[-1]
 
 
-def test_import__three_times_a_months_usual_rent__is_the_most_without_a_warning(
+def test_import__three_times_a_months_usual_rent__is_the_most_without_a_doubt(
     run_import, income_cluster, operator
 ):
     """The cluster's only GPU usually earns $2 an hour."""

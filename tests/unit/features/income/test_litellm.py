@@ -51,7 +51,7 @@ def test_read_sales__untidy_log__gives_the_true_sums(read, marks, encoding):
 
     found = {line.reference: (line.note.input_tokens, line.usd6) for line in lines}
     assert found == {key: (count, count * 7 // 100) for key, count in tokens.items()}
-    assert summary.warnings == []
+    assert summary.warnings == summary.doubts == []
 
 
 def test_read_sales__usage_export__adds_up_the_chosen_teams(read):
@@ -105,8 +105,8 @@ def test_read_sales__several_providers__shows_the_sum_of_each_server(read):
         "startTime,spend,api_base,custom_llm_provider\n"
         "2026-01-01 00:00:00,1,http://gpu,hosted_vllm\n2026-01-01 23:59:00,9,http://far,other\n"
     )
-    (warning,) = summary.warnings
-    assert "--where api_base=" in warning
+    (doubt,) = summary.doubts
+    assert "--where api_base=" in doubt
     assert "$9.00  'http://far'" in summary.notes[-1]
 
 

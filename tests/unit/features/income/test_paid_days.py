@@ -46,22 +46,27 @@ def test_find_due__another_name_was_paid__lowers_the_top_up(paid_as, filtered, i
 
 
 @pytest.mark.parametrize(
-    ("days", "is_separate", "warns"),
+    ("days", "is_separate", "selects_customers", "is_doubted"),
     [
-        pytest.param(range(50, 400), False, True, id="during"),
-        pytest.param(range(50, 400), True, False, id="separate income"),
-        pytest.param(range(101, 400), False, False, id="prepaid for later"),
+        pytest.param(range(50, 400), False, False, True, id="during"),
+        pytest.param(range(50, 400), False, True, False, id="customers selected"),
+        pytest.param(range(50, 400), True, False, False, id="separate income"),
+        pytest.param(range(101, 400), False, False, False, id="prepaid for later"),
     ],
 )
-def test_find_due__sales_during_a_prepayment__are_due_with_a_warning(days, is_separate, warns):
+def test_find_due__sales_during_a_prepayment__are_doubted(
+    days, is_separate, selects_customers, is_doubted
+):
     """The sales are worth 100, and are for day 100."""
     payments = {line_id("YEAR-1"): Paid(usd6=36_500, days=days, is_prepayment=True)}
-    summary = Summary("", unfiltered_sales={LLAMA_SALES.id: 100})
+    summary = Summary(
+        "", unfiltered_sales={LLAMA_SALES.id: 100}, selects_customers=selects_customers
+    )
 
     found = find_due([LLAMA_SALES], summary, payments, is_separate_income=is_separate)
 
     assert found.due == {LLAMA_SALES: 100}
-    assert any("prepayment" in warning for warning in found.warnings) == warns
+    assert any("prepayment" in doubt for doubt in found.doubts) == is_doubted
 
 
 @pytest.mark.parametrize(("all_servers_usd6", "warns"), [(330, True), (100, False)])
@@ -76,14 +81,14 @@ def test_find_due__one_import_for_each_server__advises_one_command(all_servers_u
 
 
 @pytest.mark.parametrize(
-    ("days", "warns"),
+    ("days", "is_doubted"),
     [
         pytest.param(range(110, 111), True, id="one later day"),
         pytest.param(range(110, 140), False, id="a later period"),
         pytest.param(range(99, 100), False, id="an earlier day"),
     ],
 )
-def test_find_due__invoice_without_a_period_after_sales__is_due_with_a_warning(days, warns):
+def test_find_due__invoice_without_a_period_after_sales__is_doubted(days, is_doubted):
     """Sales of day 100 were paid. A later invoice that names one day may be for the same work."""
     invoice = Line("INV-1", days, 100)
 
@@ -92,4 +97,4 @@ def test_find_due__invoice_without_a_period_after_sales__is_due_with_a_warning(d
     )
 
     assert found.due == {invoice: 100}
-    assert bool(found.warnings) == warns
+    assert bool(found.doubts) == is_doubted

@@ -110,4 +110,4 @@ def test_read_statement__paid_invoices_with_a_balance_of_zero__draw_no_warning(r
 
     _, summary = reader(f"Date,Invoice,Total,Balance,Payment Terms\n{rows}")()
 
-    assert summary.warnings == []
+    assert summary.warnings == summary.doubts == []

@@ -92,7 +92,7 @@ def test_read_statement__a_filtered_refund_of_a_kept_line__is_deducted(
     lines, summary = read_part(text, condition)
 
     assert dollars(lines) == expected
-    assert summary.warnings == []
+    assert summary.warnings == summary.doubts == []
 
 
 @pytest.mark.parametrize(
@@ -122,7 +122,7 @@ def test_read_statement__a_filtered_row_for_no_kept_line__is_ignored_silently(re
     lines, summary = read_part(text, "cluster=A")
 
     assert dollars(lines) == {"INV-1": 600}
-    assert summary.warnings == []
+    assert summary.warnings == summary.doubts == []
 
 
 def test_read_statement__one_credit_note_for_two_clusters__deducts_only_the_kept_row(read_part):
@@ -162,7 +162,7 @@ def test_read_statement__money_that_leaves__is_judged_by_its_memo(read, kind, me
     lines, summary = read(BANK + f"12/20/2026,T-9,{memo},-300.00,{kind}\n")
 
     assert dollars(lines) == {"INV-72": paid}
-    assert summary.warnings == []
+    assert summary.warnings == summary.doubts == []
 
 
 @pytest.mark.parametrize("kind", ["Debit", "ACH_DEBIT", "Withdrawal", "Outgoing transfer"])

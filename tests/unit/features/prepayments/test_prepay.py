@@ -78,7 +78,7 @@ def test_reference__paid_in_one_way__is_paid_in_no_other(
     ways = [
         f"{PREPAY_A_YEAR} --ref A",
         "income pay 1 --dollars 360000 --ref A",
-        f"income import 1 {file}",
+        f"income import 1 {file} --expect 360000",
     ]
     terminal.ok(ways[first], operator)
     days_later(1)

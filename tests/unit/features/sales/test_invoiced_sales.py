@@ -15,6 +15,7 @@ from tests.support.chain import built
 from tests.support.chain.lagging import misnumbering
 from tests.support.clock import ManualClock
 from tests.support.contracts.scenario import USD
+from tests.support.features.owners import days_later
 from tests.support.website.pages import web_settings
 from tests.unit.features.income.test_litellm import EXPORT, LOG
 
@@ -49,6 +50,7 @@ def sold(terminal):
 @pytest.fixture(autouse=True)
 def usd_paid_by_import(terminal, income_cluster, operator, tmp_path):
     income_cluster.scenario.give_usd(operator, 1_000 * USD)
+    days_later(6)
     day = days_ago(2)
 
     def send(text, options):
@@ -143,6 +145,18 @@ def test_import__a_day_in_two_logs__is_paid_in_full(usd_paid_by_import, tmp_path
 
     assert usd_paid_by_import(REQUEST_LOG, "--sales") == 5
     assert usd_paid_by_import(REQUEST_LOG, f"{evening} --sales --top-up") == 7
+
+
+def test_import__days_before_the_cluster_was_live__need_the_expected_sum(
+    usd_paid_by_import, terminal, operator, tmp_path
+):
+    text = f"date,amount,reference\n{days_ago(40)},60,INV-1\n{days_ago(2)},9,INV-2\n"
+    (tmp_path / "year.csv").write_text(text)
+
+    refusal = terminal.refused(f"income import 1 {tmp_path / 'year.csv'}", operator)
+
+    assert "after the days of 1 line" in refusal
+    assert usd_paid_by_import(text, "--expect 69") == 60 + 9
 
 
 def test_import__another_source_for_a_day__shows_what_was_paid(

@@ -11,7 +11,7 @@ from typing import Final
 from rackstream.domain.revenue.outside_income import line_id, sales_line_id
 from rackstream.domain.revenue.sale_note import SaleNote
 from rackstream.features.income.repeats import Wire
-from rackstream.features.income.statements.doubts import Doubts
+from rackstream.features.income.statements.findings import Findings
 from rackstream.tables.header import shown
 
 EPOCH: Final = date(1970, 1, 1)
@@ -103,7 +103,8 @@ class Summary:
         left_out: The amounts that are in no line, totalled by the reason for leaving them out.
         withdrawn: The file's references that earn nothing, each with a reason such as a refund.
         skipped: The day and amount of each row without a reference that the user has left out.
-        overlap_warning: Applies only if other lines were paid for the same days.
+        overlap_doubt, repeat_doubt: See `Format`.
+        selects_customers: Whether a filter chooses sales by their customer.
         unfiltered_sales: The file's sales by line id, including the rows that the user's filters
             leave out. Empty unless the file is read as sales.
     """
@@ -115,13 +116,19 @@ class Summary:
     withdrawn: dict[str, str] = field(default_factory=dict)
     notes: list[str] = field(default_factory=list)
     skipped: set[tuple[int, int]] = field(default_factory=set)
-    overlap_warning: str | None = None
+    overlap_doubt: str | None = None
+    repeat_doubt: str | None = None
+    selects_customers: bool = False
     unfiltered_sales: dict[bytes, int] = field(default_factory=dict)
-    doubts: Doubts = field(default_factory=Doubts)
+    findings: Findings = field(default_factory=Findings)
 
     @property
     def warnings(self) -> list[str]:
-        return self.doubts.warnings()
+        return self.findings.warnings
+
+    @property
+    def doubts(self) -> list[str]:
+        return self.findings.doubts
 
     def __iter__(self) -> Iterator[str]:
         yield f"The file is read as {self.format}."

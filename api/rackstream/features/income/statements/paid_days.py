@@ -17,7 +17,7 @@ from typing import Final
 
 from rackstream.domain.revenue.outside_income import is_sales_line
 from rackstream.features.income.statements.comparison import Comparison, compare
-from rackstream.features.income.statements.doubts import Doubts
+from rackstream.features.income.statements.findings import Findings
 from rackstream.features.income.statements.lines import (
     Line,
     Paid,
@@ -57,12 +57,15 @@ def find_due(
         found.warnings.append(_other_way_warning(other_way))
     if sales and not is_separate_income:
         _limit_to_totals(found, _day_totals(lines, payments, sales), _by_day(payments.values()))
-        _warn_of_prepaid_days(found)
+        if not summary.selects_customers:
+            _doubt_prepaid_days(found)
         _warn_of_split_imports(found, lines, payments, sales)
     elif not is_separate_income:
-        _warn_of_invoiced_sales(found, payments)
-    if found.shares_days and summary.overlap_warning:
-        found.warnings.append(summary.overlap_warning)
+        _doubt_invoiced_sales(found, payments)
+    if found.shares_days and summary.overlap_doubt:
+        found.doubts.append(summary.overlap_doubt)
+    if summary.repeat_doubt and any(paid.periods for paid in found.unlisted.values()):
+        found.doubts.append(summary.repeat_doubt)
     by_others = _by_day(found.unlisted.values())
     due_days = {day for days in {line.days for line in found.due} for day in days}
     found.other_lines_usd6 = sum(by_others[day] for day in due_days)
@@ -95,17 +98,16 @@ def _other_way_warning(lines: Collection[Line]) -> str:
     )
 
 
-def _warn_of_prepaid_days(found: Comparison) -> None:
-    """A log also lists the requests of customers who have prepaid. Only the operator knows who they
-    are, so these sales stay due."""
+def _doubt_prepaid_days(found: Comparison) -> None:
+    """A log also lists the requests of customers who have prepaid."""
     periods = [paid.days for paid in found.unlisted.values() if paid.days and paid.is_prepayment]
     due_days = {line.days.start for line in found.due}
     prepaid_days = [day for day in due_days if any(day in period for period in periods)]
     if prepaid_days:
-        found.warnings.append(
+        found.doubts.append(
             f"A prepayment covers {counted(len(prepaid_days), 'day')} of these sales. If the file"
             " lists that customer's requests, they would be paid twice: leave them out with"
-            " --where."
+            " --where. If it lists none, add --separate-income."
         )
 
 
@@ -130,20 +132,20 @@ def _warn_of_split_imports(
         )
 
 
-def _warn_of_invoiced_sales(found: Comparison, payments: Mapping[bytes, Paid]) -> None:
+def _doubt_invoiced_sales(found: Comparison, payments: Mapping[bytes, Paid]) -> None:
     """A line without a period may be the invoice for sales that were paid on earlier days."""
     sold = {paid.days.start for key, paid in payments.items() if paid.days and is_sales_line(key)}
     invoice_days = {day + delay for day in sold for delay in range(_INVOICE_DAYS + 1)}
-    doubts = Doubts()
+    findings = Findings()
     for line in found.due:
         if len(line.days) == 1 and line.days.start in invoice_days:
-            doubts.add(
+            findings.doubt(
                 "invoice",
                 f"{line.reference} has no period, and follows days that were paid with --sales. If"
                 f" it is the invoice for those sales, add --not-income {line.reference!r}.",
                 line.reference,
             )
-    found.warnings += doubts.warnings()
+    found.doubts += findings.doubts
 
 
 def _by_day(payments: Iterable[Paid]) -> Counter[int]:
@@ -186,10 +188,10 @@ def _limit_to_totals(found: Comparison, totals: Counter[int], paid: Counter[int]
         excess[day] += usd6 - allowed
         if allowed:
             due[_lowered(line, usd6 - allowed)] = allowed
-    doubts = Doubts()
+    findings = Findings()
     for day, usd6 in (+excess).items():
         found.left_out["above the day's total"] += usd6
-        doubts.add(
+        findings.warn(
             "excess",
             f"Left out {price(usd6)} for {describe_day(day)}: {price(paid[day])} was paid for that"
             f" day, and its total in the file is {price(totals[day])}. If this is different money,"
@@ -197,7 +199,7 @@ def _limit_to_totals(found: Comparison, totals: Counter[int], paid: Counter[int]
             describe_day(day),
         )
     found.due = due
-    found.warnings += doubts.warnings()
+    found.warnings += findings.warnings
 
 
 def _lowered(line: Line, by_usd6: int) -> Line:

@@ -88,7 +88,7 @@ def read_periods(
         periods[row] = range(first, last + 1)
     # East of Greenwich it may be tomorrow already.
     if future := [e for e in income if day_of[e.row, e.cells["date"]] > today + 1]:
-        summary.doubts.add(
+        summary.findings.doubt(
             "future",
             f"The date of {counted(len(future), 'row')} is in the future, first in row"
             f" {future[0].row}: {shown(future[0].cells['date'])}.",

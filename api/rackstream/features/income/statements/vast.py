@@ -42,7 +42,7 @@ def read_earnings(text: Iterable[str], own: set[int], today: int) -> tuple[list[
             lines.append(line)
         else:
             summary.withdrawn[line.reference] = "a penalty"
-            summary.doubts.add(
+            summary.findings.warn(
                 "penalty",
                 f"On {describe_days(line.days)}, penalties exceed the earnings by"
                 f" {price(-line.usd6)}. That is not deducted from other days.",
