@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
 from rackstream.errors import TableRefused
-from rackstream.features.shares.wallet_lists import WALLET, BadRows, FindSigner, wallet_rows
+from rackstream.features.shares.wallet_lists import WALLET, BadRows, FindSigner, listed_wallets
 from rackstream.files.config import UNDECODED
 from rackstream.formatting import one_line
 from rackstream.tables.columns import Column
 from rackstream.tables.files import table_lines
+from rackstream.tables.guard import FORMULA_ERROR
 from rackstream.tables.header import SAVE_AS_UTF8
 from rackstream.tables.layout import Layout
 from rackstream.tables.rows import Rows
@@ -43,17 +43,19 @@ def read_names(
 ) -> dict[Address, str]:
     """Read each wallet's name. `say` gets the rows whose names cannot be decoded. Raises
     InvalidInput, also for a list without a column of names if one `is_required`."""
-    # A name grants nothing, so a column such as a KYC status is no reason to stop.
-    settings = replace(layout, checks_status=False)
-    rows = Rows(table_lines(path, _COLUMNS, settings), _COLUMNS, settings, is_deep=True)
+    rows = Rows(table_lines(path, _COLUMNS, layout), _COLUMNS, layout, is_deep=True)
     if "name" not in rows and "last" not in rows:
         if not is_required:
             return {}
-        raise TableRefused(f"{path.name} has no column of names: {settings.remedy('name=COLUMN')}")
+        raise TableRefused(f"{path.name} has no column of names: {layout.remedy('name=COLUMN')}")
     bad = BadRows()
     names = {}
     undecoded = []
-    for row, wallet, (whole, first, last) in wallet_rows(rows, find, bad, terms=[]):
+    # A name grants nothing, so neither a KYC status nor a failed formula is a reason to stop.
+    for row, wallet, cells in listed_wallets(rows, find, bad):
+        whole, first, last = (
+            "" if FORMULA_ERROR.fullmatch(cell.strip()) else cell for cell in cells
+        )
         name = " ".join(whole.split() or f"{first} {last}".split())
         if wallet is None or not name:
             continue

@@ -39,6 +39,10 @@ def test_read_names__first_and_last_name__are_joined(names_in):
     assert names_in(f"wallet,last name,first name\n{ALICE},Ng,Zoë\n{BOB},,\n") == {ALICE: "Zoë Ng"}
 
 
+def test_read_names__a_formula_has_failed__leaves_only_that_name_out(names_in):
+    assert names_in(f"wallet,name\n{ALICE},#N/A\n{BOB},Bob\n") == {BOB: "Bob"}
+
+
 @pytest.mark.parametrize(("name", "encoding"), [("Zoë", "cp1252"), ("Zo\ufffd", "utf-8")])
 def test_read_names__not_decodable__leaves_the_name_out_and_names_its_row(
     names_in, said, name, encoding
