@@ -25,10 +25,14 @@ BREAKS = {
         "deploy: dispute_window is 3600 ": "`dispute_window=3600`",
         "deploy: takes release$": "`release=`",
         "has yield_bps$": "`yield_bps`",
+        "outlook: takes file$": "`platform.outlook(file=)`",
         "Position: has (known_)?gain_usd6$": "`current_gain_usd6`",
         "refinance: grace_days is 60 ": "`grace_days=60`",
     },
-    "console": {"refinance: grace_days is 60 ": "`grace_days=60`"},
+    "console": {
+        "outlook: takes file$": "`platform.outlook(file=)`",
+        "refinance: grace_days is 60 ": "`grace_days=60`",
+    },
     "json_keys": {
         r"cluster (list|view) --json: has (yieldBps|incomeUsd6|seconds|supply|until)$": (
             "`yieldBps`"

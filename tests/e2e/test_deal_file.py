@@ -195,5 +195,3 @@ def test_outlook__five_years_of_rent_prepaid__is_the_same_in_all_cases(platform,
 
     assert [case.default_month for case in falling] == [None, None]
     assert [case.return_bps for case in falling] == pytest.approx([flat.return_bps] * 2, abs=5)
-    with pytest.raises(InvalidInput, match=r"rackstream\.outlook\(file\)"):
-        platform.outlook("SPV", file="deal.toml")
