@@ -16,7 +16,9 @@ from rackstream.chain.plan import NEXT_BLOCK
 from rackstream.chain.platform import Platform
 from rackstream.chain.record import verification
 from rackstream.chain.record.verification import Mismatch, OtherLocalChain
-from rackstream.chain.views import RATE_SCALE, ClusterStatus
+from rackstream.chain.views import ClusterStatus
+from rackstream.features.clusters.reader.figures import paid_to_holders
+from rackstream.features.income.reader import newest_block
 from rackstream.features.income.utilisation import UTILISATION_COLUMN, recent_utilisation
 from rackstream.features.platform.reader import holders_by_role
 from rackstream.features.reporters.messages import next_step
@@ -24,7 +26,7 @@ from rackstream.features.reporters.reader import ever_registered, read_set
 from rackstream.formatting import dollars, percent, shares
 from rackstream.kit.cli.parts import Part
 from rackstream.kit.cli.tables import Table, facts_of, numbers, table_of, text_cell
-from rackstream.types import BPS, DAY_SECONDS, Address
+from rackstream.types import BPS, Address
 
 
 @dataclass(frozen=True, slots=True)
@@ -120,6 +122,12 @@ async def _read_oracle(platform: Platform) -> Oracle:
     return Oracle(keys, quorum, reporters.dispute_window_seconds, step)
 
 
+async def _streaming_per_day(platform: Platform, cluster_id: int) -> int:
+    reading = await newest_block(platform)
+    share = (await reading.cluster(cluster_id)).share
+    return paid_to_holders(share, reading.block.time).a_day if share else 0
+
+
 async def _read_cluster(platform: Platform, cluster_id: int) -> ClusterRow:
     oracle = platform.oracle
     cluster = await platform.registry.cluster(cluster_id)
@@ -127,12 +135,12 @@ async def _read_cluster(platform: Platform, cluster_id: int) -> ClusterRow:
     income = await platform.waterfall.state(cluster_id, block=NEXT_BLOCK)
     symbol = None
     issued = 0
-    rate = 0
+    per_day_usd6 = 0
     if cluster.share is not None:
         share = ClusterShare(platform.client, cluster.share)
         symbol = await share.symbol()
         issued = await share.total_supply()
-        rate = (await share.read("streamState", block=NEXT_BLOCK)).ratePerSecond
+        per_day_usd6 = await _streaming_per_day(platform, cluster_id)
     return ClusterRow(
         cluster_id=cluster_id,
         status=cluster.status,
@@ -147,7 +155,7 @@ async def _read_cluster(platform: Platform, cluster_id: int) -> ClusterRow:
         received_usd6=income.received,
         escrowed_usd6=income.escrowed,
         holders_usd6=income.holders_assigned,
-        holders_usd6_per_day=rate * DAY_SECONDS // RATE_SCALE,
+        holders_usd6_per_day=per_day_usd6,
     )
 
 

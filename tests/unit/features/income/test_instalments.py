@@ -99,6 +99,15 @@ def test_sales__an_invoice_for_a_week__keeps_its_note(terminal, system, operator
     assert "smol" in terminal.ok("cluster sales 1")
 
 
+def test_status__two_instalments_overlap__shows_one_days_rate(terminal, system, invoiced, keeper):
+    chain.mine(timestamp=invoiced.dueAt)
+    system.waterfall.release(1, sender=keeper)
+
+    (cluster,) = terminal.json("platform status")["clusters"]
+
+    assert int(cluster["holdersUsd6PerDay"]) == pytest.approx(invoiced.dailyUsd6, rel=0.05)
+
+
 def test_portfolio__two_instalments_overlap__shows_one_days_rate_everywhere(
     terminal, system, invoiced, holder, keeper, get
 ):
