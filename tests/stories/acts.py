@@ -204,7 +204,8 @@ def change_cluster_loan(story, turn):
         for name in INVESTORS:
             _follow_notices(story, name, about="enforce")
     elif dice.random() < 0.5:
-        story.command(actor, f"loan repay {OFFERED} --amount {dice.choice([500, 20_000, 70_000])}")
+        dollars = dice.choice([500, 20_000, 70_000])
+        story.command(actor, f"loan repay {OFFERED} --amount {dollars} --again")
     else:
         _refinance(story, actor)
 

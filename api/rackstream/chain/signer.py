@@ -390,20 +390,19 @@ def _entry(client: ChainClient, submission: Submission, tx_hash: bytes) -> Entry
 
 async def wait_until_idle(
     client: ChainClient, account: Address, warn: Callable[[str], None]
-) -> bool:
-    """Wait for the account's pending transactions, and look up those in its journal. Returns
-    whether any were pending. Raises NotMined.
+) -> None:
+    """Wait for the account's pending transactions, and look up those in its journal. Raises
+    NotMined.
 
     Without this, a new plan could repeat a payment that an interrupted command has sent.
     """
-    had_pending = await _wait_for_pending(client, account, warn)
+    await _wait_for_pending(client, account, warn)
     journal = client.journal
     reported = journal.unresolved.get(account)
     await look_up(client, account)
     unresolved = journal.unresolved[account]
     if unresolved and unresolved != reported:
         warn(f"warning: {journal.describe(account, unresolved)}")
-    return had_pending
 
 
 def empty_step(nonce: int) -> Step:
@@ -434,10 +433,10 @@ async def use_up_nonces(client: ChainClient, signer: AccountSigner, nonces: rang
 
 async def _wait_for_pending(
     client: ChainClient, account: Address, warn: Callable[[str], None]
-) -> bool:
+) -> None:
     pending = await client.nonce_of(account, "pending")
     if await client.nonce_of(account) >= pending:
-        return False
+        return
     warn(f"Waiting until the pending transactions of {account} are mined.")
     deadline = time.monotonic() + MINING_SECONDS
     while (mined := await client.nonce_of(account)) < pending:
@@ -449,4 +448,3 @@ async def _wait_for_pending(
                 limit=pending,
             )
         await asyncio.sleep(_POLL_SECONDS)
-    return True

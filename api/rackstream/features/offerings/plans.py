@@ -12,6 +12,7 @@ from rackstream.chain.contracts import At
 from rackstream.chain.contracts.totals import supplier_funds
 from rackstream.chain.plan import NEXT_BLOCK, Plan, Step, Summary, rechecked, unrepeated
 from rackstream.chain.platform import Platform
+from rackstream.chain.sending.repeats import PastOrder
 from rackstream.domain.telemetry.epochs import epoch_end
 from rackstream.domain.terms import grave_risk, restatement
 from rackstream.errors import Conflict, ContractReverted, TransactionRefused, UnknownCluster
@@ -331,12 +332,15 @@ async def return_funds(platform: Platform, sender: Address, cluster_id: int, usd
     return Plan.of(await platform.approval(sender, offering, usd6), step)
 
 
-async def returned_by(platform: Platform, cluster_id: int, payer: Address) -> int:
-    """The total that an account has given back to an offering, in 10⁻⁶ dollars."""
+async def returned_by(platform: Platform, cluster_id: int, payer: Address) -> list[PastOrder]:
+    """List what an account has given back to an offering, in 10⁻⁶ dollars."""
     await _known(platform, cluster_id)
     events = await supplier_funds(platform, cluster_id).events()
-    payments = [event.fields for event in events if event.name == "MoneyReturned"]
-    return sum(payment["amountUsd6"] for payment in payments if payment["payer"] == payer)
+    return [
+        PastOrder(event.fields["amountUsd6"], event.log)
+        for event in events
+        if event.name == "MoneyReturned" and event.fields["payer"] == payer
+    ]
 
 
 async def _known(platform: Platform, cluster_id: int) -> Offering:

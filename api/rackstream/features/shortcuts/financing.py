@@ -16,6 +16,7 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from rackstream.chain.platform import Platform
+from rackstream.chain.sending.repeats import total_of
 from rackstream.chain.views import ClusterStatus
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_end
 from rackstream.errors import Conflict
@@ -111,7 +112,8 @@ class Financing:
         for loan in terms.loans if has_same_loans else ():
             facility = Facility(self._platform.client, list(limits)[loan.rank - 1])
             lent_usd6 = (await facility.loan()).lent_usd6
-            has_same_loans &= await lent_by(self._platform, facility, loan.lender) == lent_usd6
+            deposits = await lent_by(self._platform, facility, loan.lender)
+            has_same_loans &= total_of(deposits) == lent_usd6
         if subscribed != totals.subscribed_shares or not has_same_loans:
             raise self._exists_with("other holders or loans")
 

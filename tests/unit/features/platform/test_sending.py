@@ -2,10 +2,8 @@
 
 import json
 from dataclasses import replace
-from types import SimpleNamespace
 from unittest.mock import AsyncMock
 
-import click
 import pytest
 from ape import chain
 
@@ -22,7 +20,6 @@ from rackstream.errors import (
     DeploymentError,
     NodeRefused,
 )
-from rackstream.features.offerings.payment_options import WantedPayment
 from rackstream.features.platform.plans import mint
 from tests.support.deployments.record import Record
 
@@ -165,16 +162,6 @@ def test_send__transaction_pending__waits_and_says_so(terminal):
 
     assert result.exit_code == 0
     assert result.stderr.startswith("Waiting until the pending transactions of")
-
-
-def test_wanted_payment__amount_after_a_pending_transaction__is_not_paid_again():
-    run = SimpleNamespace(had_pending=True, address="0xA", say=print)
-    by_amount = WantedPayment(amount_usd6=100, total_usd6=None)
-    by_total = WantedPayment(amount_usd6=None, total_usd6=150)
-
-    with pytest.raises(click.ClickException, match="may already have made this payment"):
-        by_amount.rest(run, paid_usd6=100, done="lent {}")
-    assert by_total.rest(run, paid_usd6=100, done="lent {}") == 150 - 100
 
 
 @pytest.mark.usefixtures("pending_once")

@@ -103,6 +103,7 @@ async def fund(
     rank: int | None,
     amount: int | None,
     total: int | None,
+    again: bool,
     **risks: bool,
 ) -> None:
     """Lend money to a cluster.
@@ -112,15 +113,17 @@ async def fund(
     from rackstream.features.loans.plans import lending
     from rackstream.features.loans.reader.vehicles import facility_of, lent_by, offered_vehicle_of
 
-    wanted = WantedPayment(amount, total)
+    wanted = WantedPayment(amount, total, again)
     platform = run.platform
     facility = await facility_of(await offered_vehicle_of(platform, cluster_id), rank)
-    read_lent = partial(lent_by, platform, facility, run.address)
-    usd6 = wanted.rest(run, await read_lent(), "lent {} to this loan")
-    if not usd6:
+    sent = await wanted.send(
+        run,
+        read_paid=partial(lent_by, platform, facility, run.address),
+        plan_for=partial(lending.fund, platform, run.address, cluster_id, rank, **risks),
+        done="lent {} to this loan",
+    )
+    if not sent:
         return
-    plan = await lending.fund(platform, run.address, cluster_id, rank, usd6, **risks)
-    sent = await run.send(wanted.guard(plan, usd6, read_lent))
     deposits = [event.fields for event in sent.events(facility, "Deposit")]
     bought = sum(deposit["shares"] for deposit in deposits)
     # A refinancing takes only the old loan's debt.
@@ -270,7 +273,7 @@ async def refinance(run: Run, /, cluster_id: int, rank: int | None, **terms: Any
 @loan_option
 @payment_options("repay")
 async def repay(
-    run: Run, cluster_id: int, rank: int | None, amount: int | None, total: int | None
+    run: Run, cluster_id: int, rank: int | None, amount: int | None, total: int | None, again: bool
 ) -> None:
     """Repay a cluster's loan with your own money.
 
@@ -280,15 +283,16 @@ async def repay(
     from rackstream.features.loans.plans import lending
     from rackstream.features.loans.reader.vehicles import facility_of, offered_vehicle_of, repaid_by
 
-    wanted = WantedPayment(amount, total)
+    wanted = WantedPayment(amount, total, again)
     platform = run.platform
     facility = await facility_of(await offered_vehicle_of(platform, cluster_id), rank)
-    read_repaid = partial(repaid_by, platform, facility, run.address)
-    usd6 = wanted.rest(run, await read_repaid(), "repaid {} of this loan")
-    if not usd6:
-        return
-    plan = await lending.repay(platform, run.address, cluster_id, rank, usd6)
-    if sent := await run.send(wanted.guard(plan, usd6, read_repaid)):
+    sent = await wanted.send(
+        run,
+        read_paid=partial(repaid_by, platform, facility, run.address),
+        plan_for=partial(lending.repay, platform, run.address, cluster_id, rank),
+        done="repaid {} of this loan",
+    )
+    if sent:
         taken = sum(event.fields["amountUsd6"] for event in sent.events(facility, "Repaid"))
         debt = await facility.debt_usd6()
         run.say(

@@ -8,6 +8,7 @@ from itertools import pairwise
 from rackstream.chain.contracts import At, totals
 from rackstream.chain.plan import NEXT_BLOCK
 from rackstream.chain.platform import Platform
+from rackstream.chain.sending.repeats import PastOrder
 from rackstream.domain.signing.codec import to_hex
 from rackstream.errors import NotFound
 from rackstream.features.loans.contract import Facility
@@ -124,13 +125,15 @@ async def find_call(platform: Platform, cluster_id: int, prefix: str) -> Pending
     return found[0]
 
 
-async def lent_by(platform: Platform, facility: Facility, lender: Address) -> int:
-    """Sum an account's deposits to a loan, in 10⁻⁶ dollars."""
+async def lent_by(platform: Platform, facility: Facility, lender: Address) -> list[PastOrder]:
+    """List an account's deposits to a loan, in 10⁻⁶ dollars."""
     events = await totals.loan_deposits(facility, first_block(platform)).events()
-    return sum(event.fields["assets"] for event in events if event.fields["sender"] == lender)
+    own = (event for event in events if event.fields["sender"] == lender)
+    return [PastOrder(event.fields["assets"], event.log) for event in own]
 
 
-async def repaid_by(platform: Platform, facility: Facility, payer: Address) -> int:
-    """Sum an account's repayments of a loan, in 10⁻⁶ dollars."""
+async def repaid_by(platform: Platform, facility: Facility, payer: Address) -> list[PastOrder]:
+    """List an account's repayments of a loan, in 10⁻⁶ dollars."""
     events = await totals.repayments(facility, first_block(platform)).events()
-    return sum(event.fields["amountUsd6"] for event in events if event.fields["payer"] == payer)
+    own = (event for event in events if event.fields["payer"] == payer)
+    return [PastOrder(event.fields["amountUsd6"], event.log) for event in own]

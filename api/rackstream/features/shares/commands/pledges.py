@@ -79,8 +79,14 @@ async def create(
 @click.option(
     "--expired", type=Wallet(), metavar="TAKER", help="Release an expired pledge to TAKER instead."
 )
+@again_option
 async def release(
-    run: Run, cluster_id: int, owner: Address, amount: int | None, expired: Address | None
+    run: Run,
+    cluster_id: int,
+    owner: Address,
+    amount: int | None,
+    expired: Address | None,
+    again: bool,
 ) -> None:
     """Release shares that were pledged to you. With --expired, release anybody's expired pledge."""
     from rackstream.features.shares import plans
@@ -91,7 +97,8 @@ async def release(
         plan = await plans.release_expired(run.platform, run.address, cluster_id, owner, expired)
     else:
         raise click.UsageError("--expired releases the whole pledge, so leave out --shares")
-    events = (await run.send(plan)).events(await run.platform.share(cluster_id), "Release")
+    sent = await run.send(plan, again=again)
+    events = sent.events(await run.platform.share(cluster_id), "Release")
     released = sum(event.fields["amount"] for event in events)
     run.say(f"{share_count(released)} of {owner} released", released=released)
 
