@@ -529,10 +529,12 @@ def test_notices__under_ten_dollars_are_owed_after_the_term__name_no_late_loan(
 def test_notices__small_income_that_leaves_arrears__does_not_hide_a_late_loan(
     notices, holder, terminal, customer
 ):
-    days_later(20)
-    terminal.ok(f"dev mint --to {customer} --dollars 50")
-    terminal.ok("income pay 1 --dollars 50", customer)
-    terminal.ok("income distribute 1", customer)
+    """A week of daily income sets the usual wait."""
+    terminal.ok(f"dev mint --to {customer} --dollars 100000")
+    for wait_days, dollars in [*[(1, 5_000)] * 7, (20, 50)]:
+        days_later(wait_days)
+        terminal.ok(f"income pay 1 --dollars {dollars} --again", customer)
+        terminal.ok("income distribute 1", customer)
 
     assert notices(holder)["late-loan"]["weight"] == "warning"
 
