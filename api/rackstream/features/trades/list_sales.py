@@ -17,6 +17,7 @@ class State(StrEnum):
     PAID = "paid"
     OFFERED = "offered"
     NOT_OFFERED = "not-offered"
+    WITHDRAWN = "withdrawn"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -43,7 +44,7 @@ class Allocation:
     @property
     def state(self) -> State:
         if not self.unpaid:
-            return State.PAID
+            return State.PAID if self.bought else State.WITHDRAWN
         return State.OFFERED if self.open_offers else State.NOT_OFFERED
 
     @property
@@ -106,7 +107,8 @@ class ListSale:
 
 def describe_progress(allocations: Sequence[Allocation]) -> str:
     paid = sum(row.state is State.PAID for row in allocations)
-    text = f"Paid in full: {paid:,} of {counted(len(allocations), 'investor')}."
+    listed = sum(row.state is not State.WITHDRAWN for row in allocations)
+    text = f"Paid in full: {paid:,} of {counted(listed, 'investor')}."
     if bought := sum(row.bought for row in allocations):
         usd6 = sum(row.paid_usd6 for row in allocations)
         text += f" You have received {cents(usd6)} for {share_count(bought)}."

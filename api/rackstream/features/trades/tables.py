@@ -83,7 +83,8 @@ def allocations_table(
     table.add_column("until (UTC)")
     table.optional = ("until (UTC)",)
     for row in allocations:
-        offer_cells = ["no open offer" if row.unpaid else "paid in full", ""]
+        finished = "paid in full" if row.bought else "withdrawn"
+        offer_cells = ["no open offer" if row.unpaid else finished, ""]
         if offer := row.newest_open:
             offer_cells = [short_id(offer.id), utc(offer.terms.expires_at).removesuffix(" UTC")]
         amounts = shares(row.units), shares(row.bought), cents(row.paid_usd6)

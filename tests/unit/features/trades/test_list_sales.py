@@ -169,6 +169,17 @@ def test_sell_list__both_wallets_are_listed__offers_only_the_rest(
     assert open_offers(marketplace) == {(second_wallet.address, 250, 30)}
 
 
+def test_sell_list__row_of_no_shares__is_withdrawn_and_not_counted(
+    marketplace, sell_list, second_wallet
+):
+    sell_list({marketplace.newcomer: 400})
+
+    printed = sell_list({marketplace.newcomer: 0, second_wallet: 400})
+
+    assert "withdrawn" in printed
+    assert "Paid in full: 0 of 1 investor." in printed
+
+
 def test_sell_list__another_run_posts_the_same_offers_first__says_so(
     marketplace, sell_list, shares, monkeypatch
 ):
