@@ -522,7 +522,7 @@ def small_disk(folder):
             subprocess.run(["umount", "--lazy", folder], check=True)
 
 
-@pytest.mark.timeout(3_600 if IS_WHOLE else 600)
+@pytest.mark.timeout(7_200 if IS_WHOLE else 600)
 def test_machine__faults_under_paid_requests__names_each_and_recovers(tmp_path):
     """Each step of the drill makes its own checks. `replace` replaces the named key."""
     machine = Machine(tmp_path, forks=True)

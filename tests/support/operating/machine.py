@@ -210,9 +210,11 @@ class Machine(ExitStack):
         subprocess.run([self.python, "-m", *words, "--quiet"], check=True)
 
     def upgrade(self) -> None:
-        """The steps of the page's section "Upgrade", to the checkout's newest commit."""
+        """The changelog's step for an old machine, and the page's section "Upgrade". They lead to
+        the checkout's newest commit."""
         section = _PAGE[_PAGE.index("## Upgrade") :]
-        (gas,) = re.findall(r"`(weeklyCap = [^`]+)`", section)
+        changelog = (HERE.parents[2] / "CHANGELOG.md").read_text()
+        (gas,) = re.findall(r"`(weeklyCap = [^`]+)`", changelog)
         self.edit(r"\Z", f"\n[gas]\n{gas}\n")
         self.edit(r"\[agent\]", f"[agent]\nport = {standing_ports(1)[0]}")
         for line in re.findall(r"```sh\n(.*?)```", section, re.DOTALL)[0].splitlines():
