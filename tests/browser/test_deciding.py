@@ -146,7 +146,7 @@ async def test_pages__good_day_and_auction__fit_one_screen_and_warn(
 
     # The lender funds the rest. After 70 days without income, it starts an auction.
     recorded_scenario.give_usd(relayer, PRINCIPAL // 2)
-    await run(f"loan fund 1 --amount {PRINCIPAL // 2 // USD}", relayer)
+    await run(f"loan fund 1 --total {PRINCIPAL // USD}", relayer)
     days_later(70)
     recorded_scenario.give_usd(relayer, 250_000 * USD)
     await run("auction enforce 1 --amount 250000", relayer)
