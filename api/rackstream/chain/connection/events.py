@@ -25,7 +25,7 @@ from rackstream.errors import (
 from rackstream.types import Address
 
 _COMPARED_REQUESTS: Final = 10
-"""The most requests to a second node for one range. More would slow a scan down too much."""
+"""The maximum number of requests to a second node for one range. More would slow a scan down."""
 
 _SPARED_SECONDS: Final = 600
 """A second node that has failed, or needs more requests, is not compared for this long."""
