@@ -6,6 +6,7 @@ import os
 import signal
 import subprocess
 import time
+from tempfile import TemporaryDirectory
 
 import httpx
 
@@ -40,6 +41,9 @@ class Node:
         """Start it with this number of accounts of the well-known mnemonic, and more options."""
         numbers = {"--port": self.port, "--chain-id": chain_id, "--accounts": accounts}
         options = [str(part) for option in numbers.items() for part in option]
+        # Anvil saves past states below the home folder, and leaves them there if it is killed.
+        self._history = TemporaryDirectory(prefix="anvil-")
+        options += ["--cache-path", self._history.name]
         self._process = subprocess.Popen(["anvil", *options, *more, "--silent"])
         deadline = time.monotonic() + 120
         while True:
@@ -57,6 +61,7 @@ class Node:
             self._process.kill()
             self._process.wait()
             self._process = None
+            self._history.cleanup()
 
     def pause(self) -> None:
         assert self._process is not None
