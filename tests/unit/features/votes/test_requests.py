@@ -79,13 +79,31 @@ def test_schedule__fewer_gpus_without_their_list__warns(terminal, trustee):
     assert "the list of GPUs stays the same" in result.stderr
 
 
-def test_schedule__gpus_replaced_during_a_request__warns_of_the_request(terminal, trustee):
-    """The pending request for a higher reserve still lists the old GPUs."""
+def test_schedule__documents_replaced_during_a_request__warns_of_the_request(terminal, trustee):
     call_id = terminal.json(CHANGE_RESERVE, trustee)["callId"]
 
-    result = terminal.run(REPLACE_GPUS, trustee)
+    result = terminal.run(f"cluster spec schedule 1 --set documentsRoot=0x{'cd' * 32}", trustee)
 
     assert f"{call_id[:10]} would undo this change" in result.stderr
+
+
+def test_schedule__gpus_replaced_during_a_request__nobody_can_bring_them_back(
+    terminal, trustee, attacker, approve_by_all_parties
+):
+    """The pending request for a higher reserve still lists the old GPUs."""
+    call_id = terminal.json(CHANGE_RESERVE, trustee)["callId"]
+    approve_by_all_parties(call_id)
+
+    repair = terminal.json(REPLACE_GPUS, trustee)
+    assert terminal.json(REPLACE_GPUS, trustee)["steps"] == []
+    days_later(1)
+
+    assert "trustee" in terminal.refused(f"consent execute 1 {call_id}", attacker)
+    # Without reports, the contracts allow one change a week.
+    days_later(7)
+    (renewal,) = re.findall("`rackstream (.*)`", " ".join(repair["terms"]))
+    renewed = terminal.json(renewal, trustee)["callId"]
+    assert renewed == terminal.json(CHANGE_RESERVE, trustee)["callId"] != call_id
 
 
 @pytest.fixture
@@ -100,11 +118,12 @@ def repair_duties(record, operator):
 
 @pytest.fixture
 def outdated_call_id(terminal, trustee, repair_duties):
-    """A request that is older than a repair."""
+    """A request that is older than a repair, to which the trustee agrees again."""
     call_id = terminal.json(CHANGE_RESERVE, trustee)["callId"]
-    assert repair_duties() == []
     terminal.ok(REPLACE_GPUS, trustee)
     days_later(1)
+    assert repair_duties() == []
+    terminal.ok(f"consent approve 1 {call_id}", trustee)
     return call_id
 
 

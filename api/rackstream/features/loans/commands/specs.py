@@ -82,9 +82,8 @@ async def schedule_spec(
     if await spec_requests.needs_consent(run.platform, change):
         await _request_consent(run, change, start)
         return
-    for warning in await spec_requests.overwrite_warnings(run.platform, change):
-        run.warn(f"warning: {warning}")
     plan = await plans.schedule_spec(run.platform, run.address, change)
+    plan = await spec_requests.guard_against_requests(run.platform, change, plan)
     terms = [*plan.terms, *await later_batch_terms(run.platform, change)]
     later = [f"Write the new GPUs to {manifest}."] if pairs else []
     later += ["Submit the manifest to the reporter."] if reporter else []

@@ -6,7 +6,6 @@ begins only when that call is executed. So the start must leave time for both vo
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -19,13 +18,15 @@ from rackstream.domain.terms import grave_risk
 from rackstream.errors import Conflict, ContractReverted
 from rackstream.features.clusters.governance import governance_of, keeps_promises
 from rackstream.features.clusters.reader.registry import find_vehicle
-from rackstream.features.clusters.spec_changes import Change, by_field, earliest_epoch
+from rackstream.features.clusters.spec_changes import Change, by_field, earliest_epoch, spec_at
 from rackstream.features.loans.messages.calls import short_id
 from rackstream.features.loans.plans import consents
 from rackstream.features.loans.plans.calls import VehicleCall
 from rackstream.features.loans.reader.vehicles import pending_calls
 from rackstream.features.offerings.contract import Office, Vehicle
 from rackstream.features.offerings.reader.call_limits import LONGEST_VOTE_SECONDS
+from rackstream.features.offerings.reader.outdated_requests import renewal
+from rackstream.features.offerings.reader.pending_calls import PendingCall
 from rackstream.features.offerings.reader.vehicles import vehicle_of
 from rackstream.features.platform.reader import members_of
 from rackstream.formatting import utc
@@ -82,8 +83,9 @@ async def prepare(platform: Platform, change: Change, start: int | None) -> Spec
     if not await keeps_promises(vehicle):
         hours += _OLD_NOTICE_HOURS
     from_epoch = max(earliest + hours, change.from_epoch)
-    for pending in (await _pending_changes(platform, change)).values():
-        if pending.after == change.after and pending.from_epoch >= change.from_epoch:
+    for known, pending in await _pending_changes(platform, change):
+        is_same = pending.after == change.after and pending.from_epoch >= change.from_epoch
+        if is_same and _is_unopposed(known):
             from_epoch = pending.from_epoch
     call = VehicleCall.to(platform.registry, "scheduleSpec", cluster_id, from_epoch, change.after)
     await _require_votable(platform, vehicle, cluster_id, call)
@@ -144,28 +146,65 @@ async def next_steps(platform: Platform, request: SpecRequest) -> list[str]:
     return lines
 
 
-async def overwrite_warnings(platform: Platform, change: Change) -> list[str]:
-    """Warn of pending requests that would undo a change. Each states the whole specification."""
+async def guard_against_requests(platform: Platform, change: Change, plan: Plan) -> Plan:
+    """Extend the trustee's plan for a change that pending requests would undo, because each states
+    the whole specification. The plan objects to those that would bring back replaced GPUs. For
+    other fields, the parties may want the request's value, so it only names the request."""
     cluster_id = change.cluster_id
-    if await find_vehicle(platform, cluster_id) is None:
-        return []
-    return [
-        f"the pending request {call_id} would undo this change. Object to it with `rackstream"
-        f" consent object {cluster_id} {call_id}`, and request it again once this change applies"
-        for call_id, pending in (await _pending_changes(platform, change)).items()
-        if pending.from_epoch > change.from_epoch
-        if any(pending.after[field] != change.after[field] for field in change.fields)
-    ]
+    vehicle = await find_vehicle(platform, cluster_id)
+    if vehicle is None:
+        return plan
+    steps = list(plan.steps)
+    terms = list(plan.terms)
+    for call, pending in await _pending_changes(platform, change):
+        undone = [field for field in change.fields if pending.after[field] != change.after[field]]
+        if not undone or pending.from_epoch <= change.from_epoch:
+            continue
+        call_id = short_id(call.id)
+        if "gpuSetRoot" in undone and _has_trustees_consent(call):
+            text = f"Object to request {call_id}."
+            steps.append(vehicle.step("consent", call.target, call.data, False, text=text))
+            terms.append(await _describe_objection(platform, call, pending))
+        elif _is_unopposed(call):
+            terms.append(
+                grave_risk(
+                    f"the pending request {call_id} would undo this change. Object to it with"
+                    f" `rackstream consent object {cluster_id} {call_id}`, and request it again"
+                    " once this change applies."
+                )
+            )
+    return replace(plan, steps=steps, terms=terms)
 
 
-async def _pending_changes(platform: Platform, change: Change) -> Mapping[str, Change]:
-    """Return the requested changes of the same cluster that nobody objects to, by call id."""
-    found = {}
+def _has_trustees_consent(call: PendingCall) -> bool:
+    """Before contract release 0.5.0, silence can count as consent."""
+    answer = call.consents.get(Office.TRUSTEE)
+    return answer.agreed if answer else not call.keeps_promises
+
+
+def _is_unopposed(call: PendingCall) -> bool:
+    return all(consent.agreed for consent in call.consents.values())
+
+
+async def _describe_objection(platform: Platform, call: PendingCall, pending: Change) -> str:
+    requested_at = min(consent.given_at for consent in call.consents.values())
+    then = await spec_at(platform, pending.cluster_id, epoch_at(requested_at))
+    return grave_risk(
+        f"request {short_id(call.id)} would bring the old GPUs back, so you also object to it. Once"
+        " this change applies, request it again:"
+        f" `rackstream {renewal(pending.cluster_id, then, pending.after)}`. All parties must then"
+        " agree again."
+    )
+
+
+async def _pending_changes(platform: Platform, change: Change) -> list[tuple[PendingCall, Change]]:
+    """List the requests for a new specification of the same cluster."""
+    found = []
     for call in await pending_calls(platform, await vehicle_of(platform, change.cluster_id)):
         arguments = VehicleCall(call.target, call.data).arguments("ClusterRegistry", "scheduleSpec")
-        if arguments and all(consent.agreed for consent in call.consents.values()):
+        if arguments:
             _, from_epoch, spec = arguments
-            found[short_id(call.id)] = replace(change, from_epoch=from_epoch, after=by_field(spec))
+            found.append((call, replace(change, from_epoch=from_epoch, after=by_field(spec))))
     return found
 
 

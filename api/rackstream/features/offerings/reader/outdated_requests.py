@@ -16,7 +16,7 @@ from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.domain.terms import grave_risk
 from rackstream.errors import UndecodableAnswer
 from rackstream.features.clusters.spec_changes import Spec, by_field, key_of, shown
-from rackstream.types import UINT32_MAX, ClusterId, Epoch
+from rackstream.types import UINT32_MAX, Epoch
 
 UNDOES_REPAIR: Final = grave_risk(
     "This request is older than the last change of GPUs, and would undo it. Dead GPUs and stolen"
@@ -60,10 +60,11 @@ async def find_outdated(
     then = await spec_at(epoch_at(requested_at))
     if repaired["gpuSetRoot"] in (then["gpuSetRoot"], wanted["gpuSetRoot"]):
         return None
-    return OutdatedRequest(from_epoch=from_epoch, command=_command(cluster_id, then, wanted))
+    return OutdatedRequest(from_epoch=from_epoch, command=renewal(cluster_id, then, wanted))
 
 
-def _command(cluster_id: ClusterId, then: Spec, wanted: Spec) -> str:
+def renewal(cluster_id: int, then: Spec, wanted: Spec) -> str:
+    """Build the command that repeats a request. `then` is the specification of its day."""
     words = ["cluster", "spec", "schedule", str(cluster_id)]
     if wanted["gpuSetRoot"] != then["gpuSetRoot"]:
         words += ["--gpus", "gpus.json"]
