@@ -103,7 +103,7 @@ class Summary:
         left_out: The amounts that are in no line, totalled by the reason for leaving them out.
         withdrawn: The file's references that earn nothing, each with a reason such as a refund.
         skipped: The day and amount of each row without a reference that the user has left out.
-        overlap_doubt, repeat_doubt: See `Format`.
+        overlap_doubt, repeat_doubt, payouts: See `Format`.
         selects_customers: Whether a filter chooses sales by their customer.
         unfiltered_sales: The file's sales by line id, including the rows that the user's filters
             leave out. Empty unless the file is read as sales.
@@ -118,6 +118,7 @@ class Summary:
     skipped: set[tuple[int, int]] = field(default_factory=set)
     overlap_doubt: str | None = None
     repeat_doubt: str | None = None
+    payouts: str | None = None
     selects_customers: bool = False
     unfiltered_sales: dict[bytes, int] = field(default_factory=dict)
     findings: Findings = field(default_factory=Findings)

@@ -30,6 +30,9 @@ from rackstream.formatting import counted, price
 _INVOICE_DAYS: Final = 62
 """An invoice for a month's sales is usually paid within this time."""
 
+_PAYOUT_DAYS: Final = 45
+"""A monthly payout reaches the bank within this time after the first charge that it holds."""
+
 
 def find_due(
     lines: Sequence[Line],
@@ -62,6 +65,8 @@ def find_due(
         _warn_of_split_imports(found, lines, payments, sales)
     elif not is_separate_income:
         _doubt_invoiced_sales(found, payments)
+        if summary.payouts:
+            _doubt_payouts(found, summary.payouts)
     if found.shares_days and summary.overlap_doubt:
         found.doubts.append(summary.overlap_doubt)
     if summary.repeat_doubt and any(paid.periods for paid in found.unlisted.values()):
@@ -146,6 +151,24 @@ def _doubt_invoiced_sales(found: Comparison, payments: Mapping[bytes, Paid]) -> 
                 line.reference,
             )
     found.doubts += findings.doubts
+
+
+def _doubt_payouts(found: Comparison, payouts: str) -> None:
+    """A payment that the file lacks may be the later payout of its charges. One of the same day
+    does not count, because the exports of two months can share a day."""
+    due_days = {line.days[-1] for line in found.due}
+    payout_days = {day + delay for day in due_days for delay in range(1, _PAYOUT_DAYS + 1)}
+    later_usd6 = sum(
+        paid.usd6
+        for key, paid in found.unlisted.items()
+        if not is_sales_line(key) and any(period[-1] in payout_days for period in paid.periods)
+    )
+    if later_usd6:
+        found.doubts.append(
+            f"{price(later_usd6)} was paid for later lines that this file lacks. If those were"
+            f" {payouts}, this file pays that money again. If they were other income, add"
+            " --separate-income."
+        )
 
 
 def _by_day(payments: Iterable[Paid]) -> Counter[int]:
