@@ -28,7 +28,7 @@ from rackstream.features.loans.messages.loans import (
 from rackstream.features.loans.messages.returns import back_usd6
 from rackstream.features.loans.plans import borrowing, consents
 from rackstream.features.loans.plans.calls import VehicleCall
-from rackstream.features.loans.plans.lending import fund
+from rackstream.features.loans.plans.lending import fund, fund_once
 from rackstream.features.loans.reader.cache import LoanCache
 from rackstream.features.loans.reader.loans import LoansReading
 from rackstream.features.loans.reader.vehicles import find_call, spare_of
@@ -164,7 +164,7 @@ async def get_lend(request: Request, clusters: str, dollars: str, rank: str = "1
     with typed():
         usd6 = parse_dollars(dollars, "The amount")
         number = parse_whole(rank, "The loan")
-    return await simulated_step(request, fund, parse_clusters(clusters)[0], number, usd6)
+    return await simulated_step(request, fund_once, parse_clusters(clusters)[0], number, usd6)
 
 
 @routes.wallet("/loan-quote")

@@ -120,7 +120,7 @@ async def fund(
         run,
         read_paid=partial(lent_by, platform, facility, run.address),
         plan_for=partial(lending.fund, platform, run.address, cluster_id, rank, **risks),
-        done="lent {} to this loan",
+        done=lending.LENT,
     )
     if not sent:
         return
