@@ -37,6 +37,13 @@ groups:
         annotations:
           summary: A model has vanished or keeps failing, and earns nothing
           runbook: api/rackstream/gateway/README.md#rackstreammodelunhealthy
+      - alert: RackstreamQuoteExpires
+        expr: rackstream_gateway_quote_days < 14
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: A model's price expires within two weeks, which ends its sales
+          runbook: api/rackstream/gateway/README.md#rackstreamquoteexpires
       - alert: RackstreamRefusedPayersDamaged
         expr: rackstream_gateway_refused_payers{problem!=""}
         for: 2m

@@ -57,6 +57,12 @@ class Metrics(SendingMetrics):
             "model",
             "problem",
         )
+        self._quote_days = self._gauge(
+            "rackstream_gateway_quote_days",
+            "Days until a cluster's last quote for a model expires; negative afterwards.",
+            "cluster",
+            "model",
+        )
         self._refused_payers = self._gauge(
             "rackstream_gateway_refused_payers",
             "Payers that the operator refuses. The problem is empty unless their file is damaged.",
@@ -141,6 +147,11 @@ class Metrics(SendingMetrics):
         self._unhealthy.clear()
         for host, model, problem in models:
             self._unhealthy.labels(host, model, problem).set(1)
+
+    def quotes(self, days_left: Mapping[tuple[int, str], float]) -> None:
+        self._quote_days.clear()
+        for (cluster_id, model), days in days_left.items():
+            self._quote_days.labels(str(cluster_id), model).set(days)
 
     def refused_payers(self, count: int, problem: str | None) -> None:
         self._refused_payers.clear()

@@ -21,6 +21,7 @@ def test_alert__each__uses_exported_metrics_and_is_in_the_runbook(rule):
     metrics = Metrics()
     metrics.servers({"server": True})
     metrics.unhealthy_models([("server", "model", "fails")])
+    metrics.quotes({(1, "model"): 5.0})
     metrics.refused_payers(1, "damaged")
     exported = set(re.findall(r"^(rackstream_\w+)", metrics.text().decode(), re.MULTILINE))
     assert set(re.findall(r"rackstream_\w+", rule["expr"])) <= exported

@@ -18,7 +18,7 @@ from rackstream.gateway.errors import UnknownModel
 from rackstream.gateway.inference.answers import Usage
 from rackstream.gateway.inference.fleet import Choice, ClusterHealth, Fleet, ServedModel, load_fleet
 from rackstream.gateway.inference.upstream import ServerState, Upstream
-from rackstream.types import Address, ClusterId
+from rackstream.types import DAY_SECONDS, Address, ClusterId
 from tests.unit.domain.test_model_statement import SIGNED
 
 OPERATOR = Signer(b"\x01" * 32)
@@ -149,6 +149,15 @@ def test_has_price__the_only_quote__holds_for_its_period():
     servers = fleet(served_model("brief", valid_from=5, valid_until=10))
 
     assert [servers.has_price(now) for now in (4, 5, 9, 10)] == [False, True, True, False]
+
+
+def test_quote_days__a_quote_has_a_successor__counts_to_the_later_end():
+    servers = fleet(
+        served_model("next", valid_until=30 * DAY_SECONDS),
+        served_model("old", valid_until=DAY_SECONDS),
+    )
+
+    assert list(servers.quote_days(2 * DAY_SECONDS).values()) == [28]
 
 
 def test_choices__only_server_with_a_valid_quote_is_leased__is_unavailable():

@@ -130,6 +130,23 @@ def test_models__dead_server_or_unhealthy_model__is_one_problem(
 
 
 @pytest.mark.parametrize(
+    ("days", "endings"), [(14.5, []), (13.5, ["expires within 14 days"]), (-1, ["has expired"])]
+)
+def test_prices__near_their_expiry__advise_apply(file, days, endings):
+    metrics = Metrics()
+    metrics.quotes({(1, "llama"): days})
+    pages = iter([json.dumps({"isReady": True}), metrics.text().decode()])
+    with Webhook(lambda: next(pages)) as gateway:
+        findings = run_check(machine.check_machine, with_only_service(file, "gateway", gateway))
+    problems = [finding for finding in findings if finding.subject == "prices"]
+
+    assert [problem.text for problem in problems] == [
+        f"the price of llama {end}" for end in endings
+    ]
+    assert all("`rackstream apply`" in problem.remedy for problem in problems)
+
+
+@pytest.mark.parametrize(
     ("problem", "verdict", "ending"),
     [(None, Verdict.GOOD, "refuses 2 payers"), ("line 3 is wrong", Verdict.BAD, "line 3 is wrong")],
 )

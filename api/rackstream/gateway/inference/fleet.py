@@ -30,6 +30,7 @@ import asyncio
 from collections import deque
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from operator import attrgetter
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
@@ -58,7 +59,7 @@ from rackstream.gateway.errors import UnknownModel
 from rackstream.gateway.inference.answers import Usage
 from rackstream.gateway.inference.metering import CountTokens
 from rackstream.gateway.inference.upstream import ServerState, Upstream
-from rackstream.types import BPS, UINT32_MAX, Address, ClusterId, GpuId
+from rackstream.types import BPS, DAY_SECONDS, UINT32_MAX, Address, ClusterId, GpuId
 
 MAX_TEMPLATE_TOKENS: Final = 100_000
 
@@ -247,6 +248,14 @@ class Fleet:
         """Whether any quote is valid at this Unix time. A fleet without models needs none."""
         quotes = [signed.quote for signed in self.quotes]
         return not quotes or any(quote.valid_from <= now < quote.valid_until for quote in quotes)
+
+    def quote_days(self, now: int) -> dict[tuple[int, str], float]:
+        """The days until the last quote expires, by cluster and model."""
+        quotes = sorted((signed.quote for signed in self.quotes), key=attrgetter("valid_until"))
+        return {
+            (quote.cluster_id, quote.model): (quote.valid_until - now) / DAY_SECONDS
+            for quote in quotes
+        }
 
     def healthy_models(self) -> list[str]:
         """Name the models that are in rotation on at least one server."""
