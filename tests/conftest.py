@@ -64,7 +64,7 @@ def pytest_unconfigure() -> None:
 @pytest.hookimpl(wrapper=True)
 def pytest_exception_interact(
     report: pytest.CollectReport | pytest.TestReport,
-) -> Generator[None, None, None]:
+) -> Generator[None]:
     """Use pytest's tracebacks: ape would add every frame from packages in `.venv`."""
     told = report.longrepr
     yield

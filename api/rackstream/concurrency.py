@@ -5,28 +5,21 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sized
 from contextlib import asynccontextmanager
-from typing import Any, Final, TypeVar
-
-_Item = TypeVar("_Item")
-_Result = TypeVar("_Result")
+from typing import Any, Final
 
 _CLEANUP_SECONDS: Final = 10.0
 
 
 async def cancel(*tasks: asyncio.Future[Any]) -> None:
     """Cancel tasks, and wait until they have ended. A task that still runs after ten seconds is
-    cancelled again, because Python 3.11's `wait_for` (used by SQLAlchemy's pool) can lose a
-    cancellation."""
+    cancelled again, because a library can swallow a cancellation."""
     while running := [task for task in tasks if task.cancel()]:
         await asyncio.wait(running, timeout=_CLEANUP_SECONDS)
 
 
 @asynccontextmanager
 async def task_group(expected: type[Exception]) -> AsyncIterator[asyncio.TaskGroup]:
-    """Open a task group. If all its errors are `expected`, raise the first instead of a group.
-
-    `except*` cannot do this: before Python 3.11.4, it puts the raised error into a group again.
-    """
+    """Open a task group. If all its errors are `expected`, raise the first instead of a group."""
     try:
         async with asyncio.TaskGroup() as group:
             yield group
@@ -40,9 +33,9 @@ async def task_group(expected: type[Exception]) -> AsyncIterator[asyncio.TaskGro
         raise first from None
 
 
-async def map_concurrently(
-    function: Callable[[_Item], Awaitable[_Result]], items: Iterable[_Item], limit: int
-) -> list[_Result]:
+async def map_concurrently[Item, Result](
+    function: Callable[[Item], Awaitable[Result]], items: Iterable[Item], limit: int
+) -> list[Result]:
     """Call `function` for each item, at most `limit` at a time. Return the results in order.
 
     Calls start in order, and none starts after an error. If several calls fail, the error of the
@@ -50,7 +43,7 @@ async def map_concurrently(
     """
     if isinstance(items, Sized) and len(items) <= 1:
         return [await function(item) for item in items]
-    results: dict[int, _Result] = {}
+    results: dict[int, Result] = {}
     errors: dict[int, Exception] = {}
     remaining = enumerate(items)
 

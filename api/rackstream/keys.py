@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Final
 from urllib.parse import urlsplit
 
-from coincurve import PrivateKey
+from btclib_secp256k1.keys import prvkey_tweak_add, pubkey_from_prvkey
 from pydantic import SecretStr
 
 from rackstream.domain.signing.signatures import Signer
@@ -77,25 +77,25 @@ class RemoteKey:
 def well_known_key(index: int) -> bytes:
     """Return the private key of the test mnemonic's account number `index`."""
     key, _ = _node((44 + _HARDENED, 60 + _HARDENED, _HARDENED, 0, index))
-    return key.secret
+    return key
 
 
 @cache
-def _node(path: tuple[int, ...]) -> tuple[PrivateKey, bytes]:
+def _node(path: tuple[int, ...]) -> tuple[bytes, bytes]:
     """Derive the private key and chain code at a derivation path (BIP-39, BIP-32). eth_account
     could do this, but importing it would take longer than setting up the whole chain."""
     if not path:
         seed = pbkdf2_hmac("sha512", TEST_MNEMONIC.encode(), salt=b"mnemonic", iterations=2_048)
         digest = hmac.digest(b"Bitcoin seed", seed, "sha512")
-        return PrivateKey(digest[:32]), digest[32:]
+        return digest[:32], digest[32:]
     key, chain_code = _node(path[:-1])
     index = path[-1]
     if index >= _HARDENED:
-        parent = b"\0" + key.secret
+        parent = b"\0" + key
     else:
-        parent = key.public_key.format()
+        parent = pubkey_from_prvkey(key)
     digest = hmac.digest(chain_code, parent + index.to_bytes(4), "sha512")
-    return key.add(digest[:32]), digest[32:]
+    return prvkey_tweak_add(key, digest[:32]), digest[32:]
 
 
 def open_key(

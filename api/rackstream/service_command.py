@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from enum import Enum
 from inspect import cleandoc
 from textwrap import fill
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 import structlog
 from pydantic import AliasChoices
@@ -23,8 +23,6 @@ _log = structlog.get_logger(__name__)
 
 _WIDTH: Final = 100
 _INDENT: Final = " " * 6
-
-Settings = TypeVar("Settings", bound=ServiceEnvironment)
 
 
 class Variable(NamedTuple):
@@ -46,7 +44,9 @@ def service_parser(name: str, settings: type[ServiceEnvironment]) -> ArgumentPar
     )
 
 
-def load_settings(parser: ArgumentParser, settings: type[Settings], **given: object) -> Settings:
+def load_settings[Settings: ServiceEnvironment](
+    parser: ArgumentParser, settings: type[Settings], **given: object
+) -> Settings:
     """The settings from the environment. If any is missing or wrong, exits with status 2."""
     try:
         return load(settings, **given)

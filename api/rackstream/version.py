@@ -42,5 +42,5 @@ def _checked_out_commit(folder: Path) -> str | None:
     try:
         git("ls-files", "--error-unmatch", "version.py")
         return git("log", "-1", "--no-show-signature", "--format=%ct %H")
-    except (OSError, CalledProcessError):
+    except OSError, CalledProcessError:
         return None

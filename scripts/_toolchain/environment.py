@@ -33,14 +33,11 @@ PURPOSES = ("runnable", "testable", "ready")
 LOG = TOOLCHAIN / "setup.log"
 LOCK_FILE = ROOT / "requirements.lock"
 
-# The versions that every compiled package in requirements.lock has a wheel for. coincurve has none
-# for 3.14.
-SUPPORTED = ((3, 11), (3, 12), (3, 13))
-_NAMES = tuple(f"{major}.{minor}" for major, minor in SUPPORTED)
-SUPPORTED_WORDS = f"{', '.join(_NAMES[:-1])} or {_NAMES[-1]}"
-CANDIDATES = ("python3", *(f"python{name}" for name in reversed(_NAMES)), "python")
+SUPPORTED = (ROOT / ".python-version").read_text().strip()
+"""The newest Python that every compiled package in requirements.lock has a wheel for."""
+CANDIDATES = ("python3", f"python{SUPPORTED}", "python")
 
-_PROBE = "import sys, venv, ensurepip; print(sys.version_info[0], sys.version_info[1])"
+_PROBE = "import sys, venv, ensurepip; print(*sys.version_info[:2], sep='.')"
 
 # The large libraries of the demo, in two halves of about the same size, and those of the tests.
 _COMMON_IMPORTS = (
@@ -50,21 +47,18 @@ _COMMON_IMPORTS = (
 _DEVELOPMENT_IMPORTS = ("ape.contracts, ape.managers.project, ape_foundry.provider, web3",)
 
 
-def version_of(python: str) -> tuple[int, int] | None:
+def version_of(python: str) -> str | None:
     """An interpreter's major and minor version; None if it cannot make environments."""
     try:
         answer = subprocess.run([python, "-c", _PROBE], capture_output=True, text=True, timeout=300)
     except (OSError, subprocess.TimeoutExpired):
         return None
-    if answer.returncode != 0:
-        return None
-    major, minor = answer.stdout.split()
-    return int(major), int(minor)
+    return answer.stdout.strip() if answer.returncode == 0 else None
 
 
 def find_python(asked: str | None) -> str:
-    """An interpreter of a supported version: the one asked for, or the first on PATH. Ends the run
-    if there is none.
+    """An interpreter of the supported version: the one asked for, or the first on PATH. Ends the
+    run if there is none.
     """
     seen = []
     for name in [asked] if asked else CANDIDATES:
@@ -72,22 +66,22 @@ def find_python(asked: str | None) -> str:
         if path is None or Path(path).parent == VENV / "bin":
             continue
         version = version_of(path)
-        if version in SUPPORTED:
+        if version == SUPPORTED:
             return path
         what = "cannot make environments (on Debian and Ubuntu: apt install python3-venv)"
-        seen.append(f"{path}: {what if version is None else '{}.{}'.format(*version)}")
+        seen.append(f"{path}: {version or what}")
     found = "\n".join(f"  {line}" for line in seen) or f"  {asked or 'no python3'}: not found"
     sys.exit(
-        f"setup: Python {SUPPORTED_WORDS} is needed, and none was found:\n{found}\n"
-        f"Install one, or name it: make PYTHON=/path/to/python{_NAMES[-1]} …"
+        f"setup: Python {SUPPORTED} is needed, and none was found:\n{found}\n"
+        f"Install one, or name it: make PYTHON=/path/to/python{SUPPORTED} …"
     )
 
 
 def is_usable(python: Path) -> bool:
-    """Whether the environment's interpreter runs, is of a supported version and was made at this
+    """Whether the environment's interpreter runs, is of the supported version and was made at this
     very place.
     """
-    if not python.exists() or version_of(str(python)) not in SUPPORTED:
+    if not python.exists() or version_of(str(python)) != SUPPORTED:
         return False
     configuration = VENV / "pyvenv.cfg"
     if UNFINISHED.exists() or not configuration.exists() or not python.with_name("pip").exists():
@@ -148,14 +142,6 @@ def ensure_packages(asked: str | None, is_development: bool) -> Path:
     return python
 
 
-def warn_if_not_used(asked: str) -> None:
-    """Tell the user if an existing environment has another version than the Python they named."""
-    used = version_of(str(VENV / "bin" / "python"))
-    if used is not None and used != version_of(asked):
-        major, minor = used
-        say(f".venv keeps its Python {major}.{minor}; delete .venv to use {asked}")
-
-
 def put_sources_on_path(python: Path) -> None:
     """Let the environment import and run `rackstream` from this checkout."""
     for folder in python.parents[1].glob("lib/*/site-packages"):
@@ -203,7 +189,7 @@ def main() -> None:
     parser.add_argument("--purpose", choices=PURPOSES, default=PURPOSES[0])
     arguments = parser.parse_args()
     if sys.version_info < (3, 8):
-        sys.exit(f"setup: Python {SUPPORTED_WORDS} is needed; this is {sys.version.split()[0]}")
+        sys.exit(f"setup: Python {SUPPORTED} is needed; this is {sys.version.split()[0]}")
     if os.pathsep in str(ROOT):
         sys.exit(f"setup: PATH cannot hold {ROOT}; move it to a path without '{os.pathsep}'")
     TOOLCHAIN.mkdir(exist_ok=True)
@@ -218,8 +204,6 @@ def main() -> None:
         purpose = max([arguments.purpose, *earlier], key=PURPOSES.index)
         if not is_current(purpose):
             set_up(arguments.python or None, purpose)
-    if arguments.python:
-        warn_if_not_used(arguments.python)
 
 
 if __name__ == "__main__":

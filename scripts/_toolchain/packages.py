@@ -19,8 +19,8 @@ from typing import NamedTuple
 # The lock file's name for the dependencies and extras in pyproject.toml.
 _PROJECT = "rackstream (pyproject.toml)"
 
-# Of the development tools: the installer, and the compiler for contracts that were edited.
-_ALWAYS = ("uv", "ape-solidity")
+# Of the development tools: the installer, and ape with its chain and its compiler.
+_ALWAYS = ("uv", "ape-foundry", "ape-solidity")
 
 _ENTRY = re.compile(r"^([a-z0-9._-]+)==.*\n(?: +.*\n)*", re.MULTILINE)
 _VIA = re.compile(r"^ +# (?:via |  )(.+)$", re.MULTILINE)
@@ -90,7 +90,7 @@ def install(python: Path, locked: list[Locked], log: Path) -> None:
     pip_install += ["--progress-bar", "off", "--requirement"]
     # The hashes make it safe to take a package from any of the indexes, as pip does.
     uv_sync = [str(python.with_name("uv")), "pip", "sync", "--python", str(python), "--no-config"]
-    uv_sync += ["--require-hashes", "--index-strategy", "unsafe-first-match"]
+    uv_sync += ["--require-hashes", "--index-strategy", "unsafe-best-match"]
     listing = subprocess.run([*pip, "config", "list"], capture_output=True, text=True).stdout
     environment = {**uv_variables(pip_settings(listing)), **os.environ}
 

@@ -4,7 +4,6 @@ import asyncio
 import base64
 import json
 import os
-import sys
 from contextlib import ExitStack, closing
 from functools import partial
 from pathlib import Path
@@ -24,6 +23,7 @@ from tests.support.deployments.chain_state import make_chain_state
 from tests.support.gateway.images import encoded, image_part
 from tests.support.gateway.selling import MODEL, USD, GatewaySetup
 from tests.support.measuring.reporting import GPU_SETS, ROOT
+from tests.support.servers.older_python import python_for
 from tests.support.servers.ports import standing_ports
 
 PEER = os.environ.get("BENCH_PEER")
@@ -50,7 +50,7 @@ def start_gateway(scene, name, checkout, stack):
     }
     program = Program(
         name=name,
-        command=[sys.executable, "-m", "rackstream.gateway"],
+        command=[python_for(environment["PYTHONPATH"]), "-m", "rackstream.gateway"],
         environment=environment,
         log=scene.shop.folder / f"{name}.log",
         is_ready=partial(is_answering, f"http://127.0.0.1:{port}/readyz"),

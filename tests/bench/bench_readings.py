@@ -7,7 +7,6 @@ import os
 import random
 import shutil
 import subprocess
-import sys
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from datetime import date, timedelta
@@ -25,6 +24,7 @@ from tests.bench.readings.history import HOLDERS, STATE, saved_chain
 from tests.bench.readings.measured import RESULT
 from tests.bench.readings.proxy import RecordingProxy
 from tests.bench.tables import FOLDER, Aim, Table, publish
+from tests.support.servers.older_python import python_for
 from tests.support.servers.ports import standing_ports
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -54,6 +54,10 @@ class Release:
     source: Path
     folder: Path
 
+    @property
+    def python(self) -> str:
+        return python_for(self.source)
+
     def environment(self, **variables: str) -> dict[str, str]:
         path = os.pathsep.join(map(str, (self.source, ROOT)))
         return service_environment(PYTHONPATH=path, RACKSTREAM_CHAIN_ID="31337", **variables)
@@ -67,7 +71,7 @@ class Release:
 
     def console(self, url: str, code: str, **variables: str) -> None:
         network = f"ethereum:local:{url}"
-        self.run("ape", "console", "--network", network, "-c", code, **variables)
+        self.run(self.python, "-m", "ape", "console", "--network", network, "-c", code, **variables)
 
     def prompt_seconds(self, url: str, name: str) -> float:
         """Return the CPU seconds until the console knows `name`. Its exit does not count."""
@@ -88,7 +92,7 @@ def kept_history(peer: Release) -> Path:
         shutil.rmtree(folder, ignore_errors=True)
         folder.mkdir(parents=True)
         (port,) = standing_ports(1)
-        peer.run(sys.executable, "-m", "tests.bench.readings.history", str(folder), str(port))
+        peer.run(peer.python, "-m", "tests.bench.readings.history", str(folder), str(port))
     return folder
 
 
@@ -107,7 +111,7 @@ def portfolios(release: Release, anvil, proxy) -> dict[str, float]:
     for interface in ("library", "console"):
         if interface == "library":
             code = f"{MEASURED}in_library({proxy.url!r})"
-            release.run(sys.executable, "-c", code, RACKSTREAM_RPC_URL=anvil.url)
+            release.run(release.python, "-c", code, RACKSTREAM_RPC_URL=anvil.url)
         else:
             code = f"{MEASURED}two_portfolios(portfolio, {proxy.url!r})"
             release.console(proxy.url, code, RACKSTREAM_RPC_URL=anvil.url)
@@ -138,7 +142,7 @@ def returns(release: Release, anvil, proxy) -> int:
         RACKSTREAM_WEB_CACHE_MS="0",
         RACKSTREAM_WEB_CONFIRMATIONS="0",
     )
-    command = [sys.executable, "-m", "rackstream", "web"]
+    command = [release.python, "-m", "rackstream", "web"]
     log = release.folder / "web.log"
     web = Program(
         "web", command, environment, log, lambda: is_listening(port), directory=release.folder
@@ -173,7 +177,7 @@ def filter_seconds(releases: list[Release], statement: Path) -> list[float]:
     write_statement(statement)
     results = {release: [] for release in releases}
     for release in releases * ROUNDS:
-        release.run(sys.executable, "-c", f"{MEASURED}filtered_statement({str(statement)!r})")
+        release.run(release.python, "-c", f"{MEASURED}filtered_statement({str(statement)!r})")
         results[release].append(release.result())
     assert len({result["usd6"] for own in results.values() for result in own}) == 1
     return [median(result["seconds"] for result in own) for own in results.values()]

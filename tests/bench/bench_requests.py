@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.operating.machine import APPLY, Machine
+from tests.support.servers.older_python import python_for
 
 SERVICES = ("reporter", "gateway", "keeper", "web")
 IDLE_SECONDS = int(os.environ.get("RACKSTREAM_BENCH_IDLE_SECONDS", "360"))
@@ -60,6 +61,7 @@ def idle_rate(folder: Path, source: Path) -> float:
     with Machine(folder) as machine:
         path = machine.environment["PYTHONPATH"]
         machine.environment["PYTHONPATH"] = f"{source}{os.pathsep}{path}"
+        machine.python = python_for(source)
         set_up(machine)
         return count_idle(machine, lag=2)
 

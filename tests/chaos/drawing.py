@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Sequence
-from typing import Final, TypeVar
+from typing import Final
 
 from tests.chaos.changes import EquivocatorSlashed, KeyRotated, ReporterReplaced, SeatChanged
 from tests.chaos.faults import DISPUTES, HELD, PASSING, CutTwo, Kill
@@ -23,8 +23,6 @@ from tests.chaos.schedule import (
     Schedule,
     Strike,
 )
-
-Card = TypeVar("Card")
 
 # Between two changes of who reports: each is in force before the next is due.
 _APART: Final = 2
@@ -106,7 +104,7 @@ def _notices(
     return notices
 
 
-def _deck(dice: random.Random, cards: Sequence[Card], count: int) -> list[Card]:
+def _deck[Card](dice: random.Random, cards: Sequence[Card], count: int) -> list[Card]:
     """`count` cards, each about as often as any other: the deck is shuffled when it is used up."""
     drawn: list[Card] = []
     while len(drawn) < count:

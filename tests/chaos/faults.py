@@ -311,7 +311,7 @@ class Reorg(Fault):
             try:
                 await asyncio.to_thread(rpc, port, "anvil_reorg", REORG_BLOCKS, [])
                 return
-            except (RpcRefused, NodeGone):
+            except RpcRefused, NodeGone:
                 await asyncio.to_thread(rpc, port, "evm_mine")
         await asyncio.to_thread(rpc, port, "anvil_reorg", REORG_BLOCKS, [])
 

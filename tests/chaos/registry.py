@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from types import SimpleNamespace
-from typing import Any, TypeVar
+from typing import Any
 
 from ape import accounts
 
@@ -28,8 +28,6 @@ from tests.support.measuring.reporting import ReporterNetwork
 Act = Callable[[Any], None]
 """Given what it needs of a `System`: `reporter_registry`, `oracle`,
 `disputes` and `stablecoin`; and a `plan_runner`."""
-
-Told = TypeVar("Told")
 
 
 def announce_key(operator: Account, newcomer: Account) -> Act:
@@ -126,7 +124,7 @@ class Registry:
         self._acts = self._acts[self._before :]
         self._before = len(self._acts)
 
-    def ask(self, question: Callable[[Any], Told]) -> Told:
+    def ask[Told](self, question: Callable[[Any], Told]) -> Told:
         """What is found on chain now."""
         with connected(self._world.anvil.url):
             return question(self._system())

@@ -55,7 +55,7 @@ class Command:
         try:
             # Negative while `initdb` runs a server of its own.
             return abs(int(file.read_text().split()[0]))
-        except (FileNotFoundError, IndexError):
+        except FileNotFoundError, IndexError:
             return None
 
     def pids(self, word: str) -> list[int]:

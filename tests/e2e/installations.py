@@ -11,7 +11,6 @@ from pathlib import Path
 
 import pytest
 
-from scripts._toolchain.environment import SUPPORTED, version_of
 from scripts._toolchain.packages import pip_settings, uv_variables
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -67,29 +66,15 @@ def uv(*arguments, cwd):
     subprocess.run(command, env=indexes() | dict(os.environ), cwd=cwd, check=True)
 
 
-def installed(folder, wheel, *options, extras="", python=sys.executable):
-    """Install the wheel into an environment of `python` below `folder`, ignoring the lock."""
+def installed(folder, wheel, *options, extras=""):
+    """Install the wheel into an environment below `folder`, ignoring the lock."""
     environment, empty = folder / "environment", folder / "empty"
     if not empty.exists():
         empty.mkdir()
-        subprocess.run([python, "-m", "venv", "--without-pip", environment], check=True)
+        subprocess.run([sys.executable, "-m", "venv", "--without-pip", environment], check=True)
     target = ["--python", environment / "bin" / "python"]
     uv("pip", "install", *target, *options, f"{wheel}{extras}", cwd=empty)
     return Installation(environment, empty)
-
-
-@cache
-def other_pythons() -> list[str]:
-    """Interpreters of the other supported versions that this machine has, on PATH or in pyenv."""
-    pyenv = Path(os.environ.get("PYENV_ROOT", Path.home() / ".pyenv")) / "versions"
-    found: dict[tuple[int, int], str] = {}
-    for version in SUPPORTED:
-        name = "python{}.{}".format(*version)
-        candidates = [name, *map(str, sorted(pyenv.glob(f"*/bin/{name}")))]
-        for candidate in candidates:
-            if version_of(candidate) == version != sys.version_info[:2]:
-                found.setdefault(version, candidate)
-    return list(found.values())
 
 
 @pytest.fixture(scope="module")
@@ -98,8 +83,3 @@ def wheel(tmp_path_factory: pytest.TempPathFactory) -> Path:
     folder = tmp_path_factory.mktemp("wheel")
     uv("build", "--python", sys.executable, "--out-dir", folder, cwd=ROOT)
     return next(folder.glob("rackstream-*.whl"))
-
-
-def newest_python() -> str:
-    is_newest = sys.version_info[:2] == SUPPORTED[-1]
-    return sys.executable if is_newest else [sys.executable, *other_pythons()][-1]

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.conftest import ROOT
-from tests.e2e.installations import installed, newest_python
+from tests.e2e.installations import installed
 from tests.support.cli.manual import Reader
 from tests.support.cli.real_terminal import PROMPT, RealTerminal
 from tests.support.servers.ports import standing_ports
@@ -27,13 +27,9 @@ PAGES = [ROOT / "README.md", DOCS / "library.md", *GUIDES]
 
 @pytest.fixture
 def programs(wheel, tmp_path_factory):
-    """Without extras on the newest Python, and with ape, which holds some dependencies back."""
-    plain = installed(tmp_path_factory.mktemp("plain"), wheel, python=newest_python())
-    if sys.version_info >= (3, 13):
-        # pip installs no ape there.
-        return plain.environment / "bin", Path(sys.executable).parent
-    with_ape = installed(tmp_path_factory.mktemp("ape"), wheel, extras="[operations]")
-    return plain.environment / "bin", with_ape.environment / "bin"
+    """Without extras, and the tests' own: pip cannot install ape."""
+    plain = installed(tmp_path_factory.mktemp("plain"), wheel)
+    return plain.environment / "bin", Path(sys.executable).parent
 
 
 def check_console_screens(programs, folder):

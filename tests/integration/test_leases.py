@@ -36,6 +36,7 @@ from tests.support.measuring.reporting import (
 )
 from tests.support.required import require
 from tests.support.servers.forked import ForkedProgram
+from tests.support.servers.older_python import older_python
 from tests.support.servers.relay import Relay, honest
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
@@ -229,6 +230,7 @@ async def test_report__needs_a_reporter_of_the_release_before__is_posted(network
     older = network.reporters[OLDER]
     away = network.reporters[proposer(FIRST_EPOCH + 1)]
     older.set(PYTHONPATH=str(network.folder / "older" / "api"), RACKSTREAM_ORACLE_SWITCH_OVERS=None)
+    older.python = older_python()
     older.start()
     await network.ready([older])
     await network.give_manifests([older])

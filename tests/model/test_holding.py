@@ -11,7 +11,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any
 
 import pytest
 from ape.api import AccountAPI
@@ -29,7 +29,6 @@ from tests.support.search import DEEP
 
 MAX_BALANCE = 5 if DEEP else 3
 DAY = 86_400
-After = TypeVar("After")
 ERRORS = {
     keccak(text=signature)[:4].hex(): signature.split("(")[0]
     for signature in (
@@ -164,7 +163,7 @@ def states(balance: int, older: str, newer: str) -> Iterator[HoldingModel]:
                 yield HoldingModel(balance, tuple(p for p in pledges if p[1]), frozen)
 
 
-def foretold(act: Callable[[], After]) -> tuple[After | None, str | None]:
+def foretold[After](act: Callable[[], After]) -> tuple[After | None, str | None]:
     """What the model says: what is then, or the name of a refusal."""
     try:
         return act(), None

@@ -11,7 +11,6 @@ from contextlib import contextmanager
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from queue import SimpleQueue
-from typing import TypeVar
 
 from tests.mutation.mutants import Mutant
 from tests.mutation.suites import Stage, Suites
@@ -22,9 +21,6 @@ _LONGEST = 1800.0
 
 _PATIENCE, _PATIENCE_SECONDS = 4, 60
 """How many times as long it may take on a mutant, and how many seconds more."""
-
-Given = TypeVar("Given")
-Made = TypeVar("Made")
 
 
 @dataclass(frozen=True)
@@ -156,7 +152,7 @@ class Judge:
         finally:
             self._free.put(workspace)
 
-    def _at_once(
+    def _at_once[Given, Made](
         self, act: Callable[[Given], Made], items: Iterable[Given]
     ) -> Iterator[tuple[Given, Made]]:
         """Each item with what was made of it, in the order of their being done.

@@ -89,7 +89,7 @@ def _compiles(mutant: Mutant) -> bool:
 
 
 def _common_length(first: str, second: str) -> int:
-    return sum(takewhile(bool, map(str.__eq__, first, second)))
+    return sum(takewhile(bool, map(str.__eq__, first, second, strict=False)))
 
 
 def _computing(node: NodeOrLeaf) -> Iterator[NodeOrLeaf]:

@@ -33,6 +33,8 @@ from contextlib import closing, suppress
 from pathlib import Path
 from typing import Any, Final
 
+from rackstream.files.presence import exists
+
 _SSHD: Final = "/usr/sbin/sshd"
 _DRIVER: Final = Path("/proc/driver/nvidia/gpus")
 _MB: Final = 10**6
@@ -83,7 +85,7 @@ def main() -> None:
     try:
         if arguments.action == "open":
             _open(folder, grant, arguments.mb_per_gpu * max(len(grant["gpus"]), 1))
-        elif folder.exists():
+        elif exists(folder):
             _stop(folder)
             # The lessee may have left folders that are read-only, or too deep for `rmtree`.
             subprocess.run(["chmod", "-R", "u+rwX", folder], check=True)
@@ -101,7 +103,7 @@ def _default_mb_per_gpu() -> int:
 def _open(folder: Path, grant: dict[str, Any], limit_mb: int) -> None:
     wanted = json.dumps([grant["sshKey"], grant["gpus"], grant["host"]])
     running = folder / "running.json"
-    if _supervisor(folder) and running.exists() and running.read_text() == wanted:
+    if _supervisor(folder) and exists(running) and running.read_text() == wanted:
         return
     _stop(folder)
     running.unlink(missing_ok=True)
@@ -123,7 +125,7 @@ def _prepare(folder: Path, ssh_key: str) -> None:
     for name, content in (_ETC | {"authorized_keys": f"{ssh_key}\n"}).items():
         (etc / name).write_text(content)
     host_key = etc / "host_key"
-    if not host_key.exists():
+    if not exists(host_key):
         subprocess.run(["ssh-keygen", "-qt", "ed25519", "-N", "", "-f", host_key], check=True)
     if owner := _unprivileged():
         for path in (home, host_key):
@@ -145,7 +147,7 @@ def gpu_devices(uuids: Collection[str], driver: Path = _DRIVER) -> list[str]:
         fields = dict(re.findall(r"^(.+?):\s+(\S+)", information.read_text(), re.MULTILINE))
         if fields.get("GPU UUID") in uuids:
             devices.append(f"/dev/nvidia{fields['Device Minor']}")
-    if driver.exists() and len(devices) < len(uuids):
+    if exists(driver) and len(devices) < len(uuids):
         raise ValueError(
             f"the NVIDIA driver finds only {len(devices)} of the {len(uuids)} leased GPUs"
             f" ({', '.join(uuids)})"

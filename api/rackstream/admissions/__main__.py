@@ -15,6 +15,7 @@ from rackstream.admissions.service import Admissions
 from rackstream.chain import deployments
 from rackstream.errors import ConfigurationError
 from rackstream.files.config import read_text
+from rackstream.files.presence import exists
 from rackstream.service.web import request_log
 from rackstream.service.web.server import listen, serve
 from rackstream.service_command import clock_of, exit_status, load_settings, service_parser
@@ -47,7 +48,7 @@ def _serve(settings: AdmissionsSettings) -> int:
 def _token(path: Path) -> str:
     """Read the KYC provider's API token, generating it on first use. Raises ConfigurationError."""
     try:
-        if not path.exists():
+        if not exists(path):
             path.parent.mkdir(parents=True, exist_ok=True)
             path.touch(mode=0o600)
             path.write_text(secrets.token_urlsafe(32))

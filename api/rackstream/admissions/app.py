@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 import secrets
-from typing import Annotated, Final, Literal, TypeVar
+from typing import Annotated, Final, Literal
 
 from fastapi import APIRouter, Depends, FastAPI, Request, Response
 from fastapi.responses import JSONResponse
@@ -31,7 +31,6 @@ from rackstream.types import UINT32_MAX
 _MAX_BODY_BYTES: Final = 32_768
 _PER_SECOND: Final = 5
 
-_Body = TypeVar("_Body", bound=Model)
 _Code = Annotated[str, Field(pattern="^[0-9a-f]{20}$", description="The application's code.")]
 
 
@@ -152,7 +151,7 @@ def create_app(service: Admissions, token: str) -> FastAPI:
     return app
 
 
-async def _body(request: Request, model: type[_Body]) -> _Body:
+async def _body[Body: Model](request: Request, model: type[Body]) -> Body:
     """Parse a body of limited size. FastAPI's own parser has no limit."""
     try:
         return model.model_validate_json(await read_body(request, _MAX_BODY_BYTES))

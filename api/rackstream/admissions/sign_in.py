@@ -87,7 +87,7 @@ class SignIn:
         try:
             wish, message = self._open.pop(nonce)
             message.verify(to_hex(signature))
-        except (KeyError, siwe.ExpiredMessage):
+        except KeyError, siwe.ExpiredMessage:
             raise NotAuthorised(
                 "this sign-in message was already used, or is too old: sign a new one"
             ) from None

@@ -14,6 +14,7 @@ from rackstream.domain.telemetry.epochs import EPOCH_MS
 from rackstream.domain.telemetry.gpu_set import MAX_MANIFEST_BYTES, GpuRecord, GpuSet
 from rackstream.errors import Incoherent, InvalidInput, SourceUnavailable
 from rackstream.files.config import read_json
+from rackstream.files.presence import exists
 from rackstream.types import STILL_IN_SERVICE_MS, ClusterId
 
 _STANDARD_OUTPUT = Path("-")
@@ -88,7 +89,7 @@ def write(arguments: Namespace, uuids: list[str]) -> str:
         GpuRecord(uuid, agent, since_ms, STILL_IN_SERVICE_MS, arguments.sample_interval_ms)
         for uuid in uuids
     ]
-    if path.exists():
+    if exists(path):
         if not arguments.add:
             raise InvalidInput(f"{path} exists: use --add to extend it, or --file for another file")
         existing = GpuSet.from_json(read_json(path, MAX_MANIFEST_BYTES))

@@ -24,6 +24,7 @@ from pathlib import Path
 from rackstream.agent.errors import OutboxDamaged, OutboxUnavailable
 from rackstream.domain.telemetry.samples import SignedBatch
 from rackstream.errors import ConfigurationError
+from rackstream.files.presence import exists
 from rackstream.types import Address, ClusterId
 
 _SCHEMA = """
@@ -137,7 +138,7 @@ class Outbox:
             )
             kind = OutboxDamaged if is_damaged else OutboxUnavailable
             raise kind(f"{path} cannot be used: {error}", value=str(path)) from None
-        except (ConfigurationError, OutboxUnavailable):
+        except ConfigurationError, OutboxUnavailable:
             self._db.close()
             raise
 
@@ -388,7 +389,7 @@ class Outbox:
 
 def read_cluster_id(path: Path) -> int | None:
     """Return the cluster that an outbox belongs to; None if it is missing, in use or damaged."""
-    if not path.exists():
+    if not exists(path):
         return None
     try:
         with closing(sqlite3.connect(path, timeout=0.0)) as database:

@@ -19,6 +19,7 @@ from typing import Protocol
 
 from rackstream.domain.signing.codec import to_hex
 from rackstream.errors import ArchiveDamaged, ArchiveUnavailable, ConfigurationError
+from rackstream.files.presence import is_dir
 from rackstream.types import ClusterId, Epoch
 
 
@@ -107,13 +108,13 @@ class Folder:
         file = self._file(name)
         try:
             file.unlink(missing_ok=True)
-            if file.parent.is_dir() and not any(file.parent.iterdir()):
+            if is_dir(file.parent) and not any(file.parent.iterdir()):
                 file.parent.rmdir()
         except OSError as error:
             raise ArchiveUnavailable(f"the archive cannot be written: {error.strerror}") from error
 
     def _file(self, name: str) -> Path:
-        if not self.path.is_dir():
+        if not is_dir(self.path):
             raise ArchiveUnavailable(f"the archive's folder {self.path} does not exist")
         return self.path / name
 

@@ -33,6 +33,7 @@ from rackstream.clock import SystemClock
 from rackstream.domain.telemetry.roster import SHARDS
 from rackstream.domain.telemetry.rules import schedule_of
 from rackstream.errors import ChainStuck, ConfigurationError, RackstreamError
+from rackstream.files.presence import is_dir
 from rackstream.logs import redact_libraries
 from rackstream.service_command import load_settings, service_parser
 from rackstream.settings import AuditSettings
@@ -160,7 +161,7 @@ async def _audit(
     schedule = schedule_of(deployment.switch_overs, settings.switch_overs)
     location = arguments.archive or settings.archive
     archive = open_archive(location, settings.archive_keys()) if location else None
-    if isinstance(archive, Folder) and not archive.path.is_dir():
+    if isinstance(archive, Folder) and not is_dir(archive.path):
         raise ConfigurationError(f"the archive's folder {archive.path} does not exist")
     receipts = ReceiptSource(receipt_domain(deployment), arguments.gateway)
     if arguments.receipts is not None:

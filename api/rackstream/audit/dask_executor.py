@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from concurrent.futures import BrokenExecutor, CancelledError, Executor, Future
 from functools import partial
-from typing import Any, Final, ParamSpec, TypeVar
+from typing import Any, Final
 from uuid import uuid4
 
 import distributed
@@ -15,9 +15,6 @@ from rackstream.version import VERSION
 
 _CONNECT_SECONDS: Final = 10
 _WORKER_SECONDS: Final = 60
-
-_Arguments = ParamSpec("_Arguments")
-_Result = TypeVar("_Result")
 
 
 class DaskExecutor(Executor):
@@ -40,14 +37,14 @@ class DaskExecutor(Executor):
             self.shutdown()
             raise
 
-    def submit(
+    def submit[**Arguments, Result](
         self,
-        function: Callable[_Arguments, _Result],
+        function: Callable[Arguments, Result],
         /,
-        *arguments: _Arguments.args,
-        **keywords: _Arguments.kwargs,
-    ) -> Future[_Result]:
-        result = Future[_Result]()
+        *arguments: Arguments.args,
+        **keywords: Arguments.kwargs,
+    ) -> Future[Result]:
+        result = Future[Result]()
         result.set_running_or_notify_cancel()
 
         def finish(task: Any) -> None:

@@ -70,7 +70,7 @@ class PayersReader(EventReader):
                 paid = await self._settled(allocated, tx_receipt, before, newest)
             else:
                 paid = await self._collected(allocated, before)
-        except (InvalidInput, UndecodableAnswer):
+        except InvalidInput, UndecodableAnswer:
             # Anyone can send calldata that looks like a collection.
             return {}
         # If the stablecoin charges transfer fees, the amounts cannot be assigned to payers.

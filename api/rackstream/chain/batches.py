@@ -12,7 +12,7 @@ import asyncio
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from itertools import compress, product
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 from weakref import WeakValueDictionary
 
 from rackstream.chain.block_time import SETTLED
@@ -32,7 +32,6 @@ _TURNS: Final = 12
 """A batch waits for more calls during this many iterations of the event loop. Nested tasks need
 several: each level of nesting takes one iteration to start, and two to return its result."""
 
-_Key = TypeVar("_Key")
 _Read = Callable[[LogFilter, int, int, bool], Awaitable[tuple[list[Log], int]]]
 _Call = tuple[Address, bytes]
 _Callers = list[asyncio.Future[bytes]]
@@ -239,9 +238,9 @@ async def read_together(
     return values
 
 
-async def read_each(
-    contract: Contract, function: str, *leading: object, of: Iterable[_Key], block: At
-) -> dict[_Key, Any]:
+async def read_each[Key](
+    contract: Contract, function: str, *leading: object, of: Iterable[Key], block: At
+) -> dict[Key, Any]:
     """Call a view function in batches, with each of `of` as its last argument."""
     keys = list(dict.fromkeys(of))
     reads: list[Any] = [(contract, function, *leading, key) for key in keys]
@@ -261,5 +260,5 @@ async def with_code(client: ChainClient, accounts: Iterable[Address]) -> list[Ad
     return found
 
 
-def in_batches(items: Sequence[_Key], size: int) -> list[Sequence[_Key]]:
+def in_batches[Key](items: Sequence[Key], size: int) -> list[Sequence[Key]]:
     return [items[first : first + size] for first in range(0, len(items), size)]

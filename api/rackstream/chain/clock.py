@@ -93,7 +93,7 @@ class ChainClock:
     def _newest_block_time(self) -> int:
         try:
             block, connection = self._ask(_NEWEST_BLOCK)
-        except (httpx.NetworkError, httpx.RemoteProtocolError):
+        except httpx.NetworkError, httpx.RemoteProtocolError:
             # The node may have closed an idle connection; that does not mean that it is down.
             block, connection = self._ask(_NEWEST_BLOCK)
         if connection is not self._checked_connection:

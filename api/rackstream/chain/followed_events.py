@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from bisect import bisect_right
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 from rackstream.chain.block_time import SETTLED
 from rackstream.chain.contracts import Contract, DecodedEvent
@@ -13,11 +13,6 @@ from rackstream.chain.contracts.base import merge_events
 from rackstream.chain.contracts.totals import Total
 from rackstream.chain.views import Block, Log
 from rackstream.errors import ChainError
-
-_Book = TypeVar("_Book")
-_Group = TypeVar("_Group")
-_Key = TypeVar("_Key")
-_Value = TypeVar("_Value")
 
 _ALIGNED_BLOCKS: Final = 32
 """After its first read, a cache ends at a block number divisible by this. All caches in a server
@@ -164,7 +159,7 @@ class FollowedEvents:
         return time
 
 
-class FollowedBook(Generic[_Book]):
+class FollowedBook[Book]:
     """Maintains a state (a "book") built from events, applying each settled event only once.
 
     The callback `after` returns a new book with the given events applied. It must not change the
@@ -174,19 +169,19 @@ class FollowedBook(Generic[_Book]):
     def __init__(
         self,
         events: FollowedEvents,
-        empty: _Book,
-        after: Callable[[_Book, Sequence[DecodedEvent]], Awaitable[_Book]],
+        empty: Book,
+        after: Callable[[Book, Sequence[DecodedEvent]], Awaitable[Book]],
     ) -> None:
         self._events = events
         self._empty = empty
         self._after = after
         # The cache's list of events, the number of them that were applied, and the resulting book.
-        self._settled: tuple[list[DecodedEvent], int, _Book] = [], 0, empty
+        self._settled: tuple[list[DecodedEvent], int, Book] = [], 0, empty
         self._newest = empty
         self._newest_version: tuple[Log, int] | None = None
         self._turn = asyncio.Lock()
 
-    async def at(self, block: int) -> _Book:
+    async def at(self, block: int) -> Book:
         """Return the state as of the end of `block`. Raises Unavailable or ChainError."""
         try:
             return await self._at(block)
@@ -199,7 +194,7 @@ class FollowedBook(Generic[_Book]):
                 "the node returned an incomplete list of contract events: try another RPC node"
             ) from error
 
-    async def _at(self, block: int) -> _Book:
+    async def _at(self, block: int) -> Book:
         async with self._turn:
             settled, count, young = await self._events.split_until(block)
             source, applied, book = self._settled
@@ -220,26 +215,26 @@ class FollowedBook(Generic[_Book]):
             return self._newest
 
 
-class Groups(Generic[_Group, _Key, _Value]):
+class Groups[Group, Key, Value]:
     """A copy-on-write mapping of groups, such as clusters, to their entries. A copy shares each
     group with the original until the group is edited."""
 
-    def __init__(self, original: Groups[_Group, _Key, _Value] | None = None) -> None:
-        self._groups: dict[_Group, dict[_Key, _Value]] = dict(original._groups) if original else {}
-        self._own: set[_Group] = set()
+    def __init__(self, original: Groups[Group, Key, Value] | None = None) -> None:
+        self._groups: dict[Group, dict[Key, Value]] = dict(original._groups) if original else {}
+        self._own: set[Group] = set()
 
-    def of(self, group: _Group) -> Mapping[_Key, _Value]:
+    def of(self, group: Group) -> Mapping[Key, Value]:
         return self._groups.get(group, {})
 
-    def was_used(self, group: _Group) -> bool:
+    def was_used(self, group: Group) -> bool:
         """Whether the group was ever edited. It may be empty by now."""
         return group in self._groups
 
-    def names(self) -> list[_Group]:
+    def names(self) -> list[Group]:
         """List the groups that have entries."""
         return [group for group, entries in self._groups.items() if entries]
 
-    def edit(self, group: _Group) -> dict[_Key, _Value]:
+    def edit(self, group: Group) -> dict[Key, Value]:
         if group not in self._own:
             self._own.add(group)
             self._groups[group] = dict(self.of(group))

@@ -22,7 +22,7 @@ from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from rackstream.chain.deployments import ContractRecord
 from rackstream.chain.node import LOGS_METHOD, Node, hex_bytes, integer, is_behind
@@ -74,8 +74,6 @@ limit only after even a single block is refused."""
 
 _FIRST_PATIENCE: Final = 8
 _MAX_PATIENCE: Final = 1_024
-
-_Event = TypeVar("_Event")
 
 
 class LogWindow:
@@ -282,14 +280,14 @@ def _narrower(blocks: int) -> int:
     return _SIZES[bisect_left(_SIZES, blocks) - 1]
 
 
-def merged(
-    earlier: Iterable[_Event], later: Iterable[_Event], log_of: Callable[[_Event], Log]
-) -> list[_Event]:
+def merged[Event](
+    earlier: Iterable[Event], later: Iterable[Event], log_of: Callable[[Event], Log]
+) -> list[Event]:
     """Combine two answers, oldest event first. An event that is in both counts once, with its later
     number. A transaction can emit equal events, so the answer that has more of them wins."""
 
-    def by_content(events: Iterable[_Event]) -> dict[object, list[_Event]]:
-        groups = defaultdict[object, list[_Event]](list)
+    def by_content(events: Iterable[Event]) -> dict[object, list[Event]]:
+        groups = defaultdict[object, list[Event]](list)
         for event in events:
             groups[log_of(event).content].append(event)
         return dict(groups)

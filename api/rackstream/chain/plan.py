@@ -10,7 +10,7 @@ from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial, wraps
 from itertools import accumulate
-from typing import Any, Final, Literal, ParamSpec
+from typing import Any, Final, Literal
 
 from rackstream.errors import Conflict
 from rackstream.types import Address
@@ -68,8 +68,6 @@ def first_batch(steps: Sequence[Step]) -> Sequence[Step]:
 Party = Literal["holders", "lenders"]
 
 Recheck = Callable[[], Awaitable[None]]
-
-_Parameters = ParamSpec("_Parameters")
 
 
 class OutOfDate(Conflict):
@@ -162,14 +160,14 @@ class Plan:
 Planner = Callable[[], Awaitable[Plan]]
 
 
-def rechecked(
-    planner: Callable[_Parameters, Awaitable[Plan]],
-) -> Callable[_Parameters, Coroutine[None, None, Plan]]:
+def rechecked[**Parameters](
+    planner: Callable[Parameters, Awaitable[Plan]],
+) -> Callable[Parameters, Coroutine[None, None, Plan]]:
     """Decorate a planner that skips finished work. Its plan is sent only if planning again gives
     the same calls. Otherwise two plans that await confirmation at once would both pay."""
 
     @wraps(planner)
-    async def plan_with_recheck(*values: _Parameters.args, **named: _Parameters.kwargs) -> Plan:
+    async def plan_with_recheck(*values: Parameters.args, **named: Parameters.kwargs) -> Plan:
         replan = partial(planner, *values, **named)
         plan = await replan()
 
@@ -181,14 +179,14 @@ def rechecked(
     return plan_with_recheck
 
 
-def unrepeated(
-    planner: Callable[_Parameters, Awaitable[Plan]],
-) -> Callable[_Parameters, Coroutine[None, None, Plan]]:
+def unrepeated[**Parameters](
+    planner: Callable[Parameters, Awaitable[Plan]],
+) -> Callable[Parameters, Coroutine[None, None, Plan]]:
     """Decorate a planner that sets `done_before`. Its plan is not sent if another run of the same
     account does the same first."""
 
     @wraps(planner)
-    async def plan_once(*values: _Parameters.args, **named: _Parameters.kwargs) -> Plan:
+    async def plan_once(*values: Parameters.args, **named: Parameters.kwargs) -> Plan:
         replan = partial(planner, *values, **named)
         return unless_repeated(await replan(), replan)
 

@@ -26,7 +26,6 @@ from rackstream.chain.block_time import MAX_LAG, MIN_SAMPLE_BLOCKS, SAMPLE_BLOCK
 from rackstream.chain.node import (
     Node,
     NodeUnreachable,
-    Result,
     ServerError,
     hex_bytes,
     integer,
@@ -214,12 +213,12 @@ class Providers:
         """
         return await self._read(method, parameters, lambda result: result)
 
-    async def _read(
+    async def _read[Result](
         self, method: str, parameters: Sequence[object], read: Callable[[Any], Result]
     ) -> Result:
         return await self._ask(lambda node: node.request(method, parameters, read))
 
-    async def _read_block(
+    async def _read_block[Result](
         self,
         block: int | str,
         method: str,
@@ -243,10 +242,10 @@ class Providers:
 
         return await self._ask(ask)
 
-    async def _ask(self, ask: Callable[[Node], Awaitable[Result]]) -> Result:
+    async def _ask[Result](self, ask: Callable[[Node], Awaitable[Result]]) -> Result:
         return await self.patiently(lambda: self._try_nodes(ask))
 
-    async def patiently(
+    async def patiently[Result](
         self, attempt: Callable[[], Awaitable[Result]], *, outwaits_lag: bool = True
     ) -> Result:
         """Call `attempt`, and retry while the nodes fail, lag or rate-limit."""
@@ -266,7 +265,7 @@ class Providers:
                     raise
             await asyncio.sleep(pause)
 
-    async def _repeating(self, attempt: Callable[[], Awaitable[Result]]) -> Result:
+    async def _repeating[Result](self, attempt: Callable[[], Awaitable[Result]]) -> Result:
         """Call `attempt`, and repeat it after a failure that may pass."""
         pauses = {kind: iter(seconds) for kind, seconds in self.retry_pauses.items()}
         while True:
@@ -277,7 +276,7 @@ class Providers:
                     raise
             await asyncio.sleep(pause)
 
-    async def _try_nodes(self, ask: Callable[[Node], Awaitable[Result]]) -> Result:
+    async def _try_nodes[Result](self, ask: Callable[[Node], Awaitable[Result]]) -> Result:
         """Call `ask` with each usable node until one succeeds, and return its result."""
         failures: list[RackstreamError] = []
         for node in self._usable():

@@ -239,7 +239,7 @@ class AccountSigner:
         is_new = journal.add(self.address, intent)
         try:
             tx_hash = self._sign_and_send(submission.transaction, fixes_nonce=not is_contract)
-        except (KeyRefused, ContractReverted):
+        except KeyRefused, ContractReverted:
             if is_new:
                 journal.remove(self.address, intent)
             raise
@@ -345,10 +345,10 @@ class KeySigner(AccountSigner):
 
     def _sign(self, typed_data: Mapping[str, Any]) -> Signature:
         # eth-account takes half a second to import, and few commands sign a message.
-        from eth_account import Account
+        from eth_account.messages import encode_typed_data
 
-        signed = Account.sign_typed_data(self.key, full_message=dict(typed_data))
-        return Signature(bytes(signed.signature))
+        message = encode_typed_data(full_message=dict(typed_data))
+        return signatures.Signer(self.key).sign_message(message)
 
 
 async def _send_when_due(client: ChainClient, raw: bytes) -> None:

@@ -60,7 +60,7 @@ async def _first_failure(
         (simulated,) = await platform.client.request(
             "eth_simulateV1", [{"blockStateCalls": [block]}, hex(newest.number)]
         )
-    except (NodeRefused, ChainUnavailable):
+    except NodeRefused, ChainUnavailable:
         # Providers reject an unknown method with a JSON-RPC error or with an HTTP status.
         return None
     for call, result in zip(calls, simulated["calls"], strict=False):

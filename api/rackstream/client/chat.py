@@ -113,7 +113,7 @@ def message_of(answer: httpx.Response) -> str:
         data = answer.json()
         error = data.get("error")
         return str(error["message"] if isinstance(error, Mapping) else data["detail"])
-    except (ValueError, KeyError, TypeError, AttributeError):
+    except ValueError, KeyError, TypeError, AttributeError:
         return f"status {answer.status_code}"
 
 
@@ -144,7 +144,7 @@ def _text_of(event: str, host: str) -> str:
         if data.get("error"):
             raise GatewayUnavailable(host, str(data["error"]["message"]), has_answered=True)
         return "".join(choice["delta"].get("content") or "" for choice in data["choices"])
-    except (ValueError, KeyError, TypeError, AttributeError):
+    except ValueError, KeyError, TypeError, AttributeError:
         raise GatewayUnavailable(
             host, f"the stream contains an invalid event: {event[:80]!r}"
         ) from None
@@ -153,7 +153,7 @@ def _text_of(event: str, host: str) -> str:
 def _of(answer: httpx.Response, read: Callable[[Any], Any]) -> Any:
     try:
         return read(answer.json())
-    except (ValueError, KeyError, IndexError, TypeError, AttributeError):
+    except ValueError, KeyError, IndexError, TypeError, AttributeError:
         raise GatewayUnavailable(
             answer.url.host, f"{answer.url.path} returned {answer.text[:80]!r}"
         ) from None

@@ -35,7 +35,7 @@ amount that the gateway asked for. That fails only if concurrent requests spend 
 _MAX_CONCURRENT_ATTEMPTS: Final = 10
 """The same for a request that competes with others. In a large burst, some lose several times."""
 
-_Flow = Generator[httpx.Request, httpx.Response, None]
+_Flow = Generator[httpx.Request, httpx.Response]
 
 
 class _Paying:

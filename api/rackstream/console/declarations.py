@@ -13,7 +13,6 @@ from inspect import Parameter, Signature
 from typing import Any, Final, Protocol, get_args
 
 from rackstream.errors import InvalidInput
-from rackstream.kit.cli.options import Function
 from rackstream.library import values
 from rackstream.library.orders import Order
 from rackstream.library.platform_client import PlatformClient
@@ -116,7 +115,7 @@ class ConsoleVerb:
         return f"Call it with brackets, as in {VERBS[self.__name__].example}"
 
 
-def own_verb(example: str) -> Callable[[Function], Function]:
+def own_verb[Function: Callable[..., Any]](example: str) -> Callable[[Function], Function]:
     """Expose a method in the console, with its own parameters and docstring."""
 
     def declare(method: Function) -> Function:
@@ -139,7 +138,7 @@ def shared_verb(example: str, **spelling: Any) -> Callable[..., object]:
     return adapted_verb(example, **spelling)(call)
 
 
-def adapted_verb(
+def adapted_verb[Function: Callable[..., Any]](
     example: str,
     *,
     positions: Sequence[str] | None = None,

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any, Final
 
 from rackstream.deployment.anvil_binary import find_anvil
+from rackstream.files.presence import is_file
 
 DEFAULTS: Final[dict[str, Any]] = {
     "ethereum": {"default_network": "local", "local": {"default_provider": "foundry"}},
@@ -25,6 +26,6 @@ def configure() -> None:
     from ape.utils import load_config
 
     file = ApeProject(path=project.path).config_file
-    own = load_config(file) if file.is_file() else {}
+    own = load_config(file) if is_file(file) else {}
     find_anvil()
     project.reconfigure(**merge_configs(DEFAULTS, own))

@@ -29,6 +29,7 @@ from rackstream.chain import contract_releases
 from rackstream.chain.record import release_sources
 from rackstream.deployment.solidity_code import code_of
 from rackstream.files.atomic import write_atomically
+from rackstream.files.presence import exists
 
 PROJECT: Final = "rackstream"
 """The project's name in `ape-config.yaml`."""
@@ -111,7 +112,7 @@ def _load() -> None:
 
 def _stale(root: Path, digests: Mapping[str, str], ape_cache: Path, mark: Path) -> frozenset[str]:
     everything = frozenset(digests) - frozenset(SETTINGS)
-    if not mark.exists():
+    if not exists(mark):
         return everything
     compiled = json.loads(mark.read_text())
     before = compiled["sources"]
@@ -127,7 +128,7 @@ def _contracts_digest(ape_cache: Path) -> str | None:
     """Hash the cached contracts' source names and bytecodes. Returns None if unreadable."""
     try:
         contract_types = json.loads(ape_cache.read_text())["contractTypes"]
-    except (FileNotFoundError, ValueError, KeyError):
+    except FileNotFoundError, ValueError, KeyError:
         return None
     compiled = {
         name: (contract.get("sourceId"), contract.get("deploymentBytecode"))
@@ -179,7 +180,7 @@ def _imports(root: Path, names: Iterable[str]) -> dict[str, frozenset[str]]:
 
 def _forget(ape_cache: Path, stale: frozenset[str]) -> None:
     """Remove the stale sources and their contracts from ape's cache."""
-    if not ape_cache.exists():
+    if not exists(ape_cache):
         return
     try:
         manifest = json.loads(ape_cache.read_text())

@@ -26,6 +26,7 @@ from rackstream.chain.record.release_sources import ReleaseSources
 from rackstream.deployment.solidity_code import code_of
 from rackstream.errors import ConfigurationError
 from rackstream.files.atomic import write_atomically
+from rackstream.files.presence import exists
 
 _SOLC: Final = ".toolchain/bin/solc"
 
@@ -41,7 +42,7 @@ class Compiled(NamedTuple):
 
 def compile_edits(root: Path, names: Collection[str]) -> dict[str, Compiled]:
     """Return the code of these contracts as the checkout has them. Raises CompilationFailed."""
-    if find_spec("solcx") is None or not (root / _SOLC).exists():
+    if find_spec("solcx") is None or not exists(root / _SOLC):
         raise CompilationFailed(
             f"the contracts in {root} are edited, but the Solidity compiler is missing: run `make"
             f" setup` there first"
@@ -57,7 +58,7 @@ def compile_edits(root: Path, names: Collection[str]) -> dict[str, Compiled]:
             found[name] = Compiled(released[name].creation_code, released[name].abi)
         else:
             files[name] = root / ".build" / "edited" / f"{name}-{digest}.json"
-    if missing := {name: file for name, file in files.items() if not file.exists()}:
+    if missing := {name: file for name, file in files.items() if not exists(file)}:
         _compile(root, missing)
     for name, file in files.items():
         output = json.loads(file.read_bytes())

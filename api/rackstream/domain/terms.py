@@ -9,9 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from enum import Enum, auto
-from typing import Self, TypeVar, cast
-
-_Line = TypeVar("_Line", bound=str)
+from typing import Self, cast
 
 
 class TermKind(Enum):
@@ -128,10 +126,10 @@ def restatement(line: str) -> OrderTerm:
     return OrderTerm(line, TermKind.RESTATEMENT)
 
 
-def prefixed(prefix: str, line: _Line) -> _Line:
+def prefixed[Line: str](prefix: str, line: Line) -> Line:
     """Put `prefix` before a line. Unlike an f-string, this keeps a term's kind."""
     if not isinstance(line, OrderTerm):
-        return cast(_Line, prefix + line)
+        return cast(Line, prefix + line)
     text = line.text if line.heading or prefix.isspace() else prefix + line.sentences
     return type(line)(
         prefix + line,

@@ -16,7 +16,7 @@ from difflib import get_close_matches
 from gzip import GzipFile
 from io import BufferedReader, BytesIO, TextIOWrapper
 from pathlib import Path
-from typing import Any, Final, NoReturn, TypeVar
+from typing import Any, Final, NoReturn
 
 from rackstream.errors import InvalidInput, Malformed, short_repr
 
@@ -27,7 +27,6 @@ UNDECODED: Final = re.compile("[\ud800-\udfff]")
 """Matches the mark that stands for a byte which is not UTF-8."""
 
 _SHALLOW: Final = f"nested at most {MAX_DEPTH} levels deep"
-# Before Python 3.11.5, a group with `*+` matches wrongly unless it is atomic.
 _STRING_OR_COMMENT: Final = re.compile(
     r'"{3}(?>[^"\\]|\\.|"(?!""))*+"{0,5}|"(?>[^"\\\n]|\\.)*+"?'
     r"|'{3}(?>[^']|'(?!''))*+'{0,5}|'[^'\n]*+'?|#[^\n]*+",
@@ -49,9 +48,6 @@ OnMistake = Callable[[InvalidInput], None]
 """Called for each duplicate or unknown key. It raises in commands, and only warns in services."""
 
 
-_Value = TypeVar("_Value")
-
-
 class Problems:
     """Collects the problems of a file, so that one run shows them all. Truthy if there are any."""
 
@@ -64,9 +60,9 @@ class Problems:
     def add(self, problem: InvalidInput) -> None:
         self._found.append(problem)
 
-    def check(
-        self, function: Callable[..., _Value], /, *arguments: object, **keywords: object
-    ) -> _Value | None:
+    def check[Value](
+        self, function: Callable[..., Value], /, *arguments: object, **keywords: object
+    ) -> Value | None:
         """Return the call's result. If it raises InvalidInput, record that and return None.
         The call is skipped if any argument is None, because None is the result of a failed
         check."""
@@ -132,7 +128,7 @@ def is_damaged_json(path: Path) -> bool:
     """Whether a file exists, but is not JSON, as when it is empty or cut short."""
     try:
         json.load(open_text(path.read_bytes()))
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return True
     except OSError:
         return False

@@ -13,6 +13,8 @@ from contextvars import ContextVar
 from pathlib import Path
 from typing import Any, NamedTuple, Self
 
+from rackstream.files.presence import exists
+
 
 class Owner(NamedTuple):
     uid: int
@@ -100,7 +102,7 @@ def owner_for(path: Path) -> Owner | None:
 def make_folder(path: Path, mode: int = 0o777) -> None:
     """Create a folder and its parents, if they are missing."""
     owner = owner_for(path)
-    missing = [folder for folder in (path, *path.parents) if owner and not folder.exists()]
+    missing = [folder for folder in (path, *path.parents) if owner and not exists(folder)]
     path.mkdir(mode=mode, parents=True, exist_ok=True)
     for folder in missing:
         give(folder, owner)

@@ -16,6 +16,7 @@ from rackstream.domain.signing.codec import parse_uint
 from rackstream.errors import InvalidInput, Malformed, NotFound, OutOfRange
 from rackstream.files.atomic import write_atomically
 from rackstream.files.config import read_json
+from rackstream.files.presence import exists
 from rackstream.redaction import host_of
 from rackstream.types import Address
 
@@ -191,7 +192,7 @@ def put_statement(fleet: Path, signed: SignedModelStatement) -> None:
 
 
 def _content(fleet: Path) -> dict[str, list[dict[str, Any]]]:
-    if not fleet.exists():
+    if not exists(fleet):
         return {"quotes": [], "upstreams": []}
     content = read_json(fleet)
     if not isinstance(content, dict):

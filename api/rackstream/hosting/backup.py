@@ -41,6 +41,7 @@ from rackstream.errors import ConfigurationError
 from rackstream.files.atomic import set_aside
 from rackstream.files.config import is_damaged_json, read_text, sha256_of
 from rackstream.files.ownership import acted_for, acting_for, give, make_folder, owner_for
+from rackstream.files.presence import exists
 from rackstream.formatting import price, utc
 from rackstream.hosting import environment, programs
 from rackstream.hosting.checks.damage import WHOLE_BACKUP_FILE, check_damage, note_lacking_files
@@ -84,7 +85,7 @@ _PART_BYTES: Final = 2**20
 def create(config: Config, target: Path, say: Callable[[str], None]) -> None:
     """Write a backup while the services run. An interrupted backup leaves no file."""
     password = config.path.parent / PASSWORD_FILE
-    if not password.exists():
+    if not exists(password):
         write_private(password, secrets.token_urlsafe(32) + "\n")
         say(f"Copy {password} to a safe place now, apart from the backups. They all need it.")
     warnings = _password_warnings(password)
@@ -101,7 +102,7 @@ def create(config: Config, target: Path, say: Callable[[str], None]) -> None:
         "keys": _private_keys(config.keys),
     }
     urls = _urls_file(config)
-    if urls.exists():
+    if exists(urls):
         content["urls"] = read_text(urls)
     with acting_for(acted_for(), target.parent):
         make_folder(target.parent, 0o700)
@@ -171,7 +172,7 @@ def _files_to_save(config: Config, say: Callable[[str], None]) -> dict[str, Path
     for service, setting in (("gateway", "refused_payers"), ("agent", "push_token_file")):
         if named := config.services.get(service, {}).get(setting):
             candidates.append(folder / named)
-    files = {os.path.relpath(file, folder): file for file in candidates if file.exists()}
+    files = {os.path.relpath(file, folder): file for file in candidates if exists(file)}
     for name, file in list(files.items()):
         if name.startswith(".."):
             del files[name]
@@ -183,7 +184,7 @@ def _private_keys(folder: Path) -> dict[str, str]:
     """Unlock each keystore that has a password file. Return the keys in hex, by name."""
     keys = {}
     for keystore in folder.rglob("*.json"):
-        if accounts.password_file_of(keystore).exists():
+        if exists(accounts.password_file_of(keystore)):
             name = str(keystore.relative_to(folder).with_suffix(""))
             keys[name] = accounts.unlock(keystore.stem, keystore).hex()
     return keys
@@ -232,7 +233,7 @@ async def restore(
         ask()
         config = _restore_files(folder, content, password=password, damaged=damaged, say=say)
         _set_keys_aside(config.keys, keys, say, restores_password=files_only)
-        if not _events_file(config).exists():
+        if not exists(_events_file(config)):
             _copy_events(work / _EVENTS, _events_file(config))
         platform = await open_platform(config.connection, "code", say)
         try:
@@ -277,7 +278,7 @@ def _events_file(config: Config) -> Path:
 def _copy_events(source: Path, target: Path) -> bool:
     """Copy the event cache. Skip a missing or damaged cache, because it can be rebuilt."""
     with suppress(sqlite3.Error, OSError):
-        if source.exists():
+        if exists(source):
             event_cache.copy(source, target)
             return True
     return False
@@ -291,7 +292,7 @@ def _urls_file(config: Config) -> Path:
 def _add_missing(folder: Path, texts: dict[str, str]) -> None:
     for name, text in texts.items():
         path = folder / name
-        if not path.exists():
+        if not exists(path):
             # One call would make only the innermost folder private.
             for parent in reversed(path.parents):
                 make_folder(parent, 0o700)
@@ -318,10 +319,7 @@ def _decrypted(cipher: AESGCM, path: Path) -> Iterator[bytes]:
 
 
 def _extract(source: Path, work: Path) -> None:
-    """Copy the plain files at the top of a tar file into `work`. A backup has no other members.
-
-    `extractall` would follow links and `..`, and its filters need Python 3.11.4.
-    """
+    """Copy the plain files at the top of a tar file into `work`. A backup has no other members."""
     with tarfile.open(source) as archive:
         for member in archive:
             target = (work / member.name).resolve()
@@ -337,7 +335,7 @@ def _unpack(source: Path, password: Path, work: Path) -> dict[str, Any]:
     try:
         _extract(source, work)
         content = json.loads(b"".join(_decrypted(cipher, work / "secrets")))
-    except (tarfile.TarError, FileNotFoundError, InvalidTag, ValueError):
+    except tarfile.TarError, FileNotFoundError, InvalidTag, ValueError:
         raise ConfigurationError(
             f"{source} is damaged, or the file {password} does not contain its password"
         ) from None
@@ -347,7 +345,7 @@ def _unpack(source: Path, password: Path, work: Path) -> dict[str, Any]:
     plain = work / "plain"
     for name, digest in digests.items():
         member = work / name
-        if not member.exists() or sha256_of(member).hex() != digest:
+        if not exists(member) or sha256_of(member).hex() != digest:
             raise ConfigurationError(
                 f"{source} is damaged: the dump of the database {name} does not match its checksum"
             )
@@ -375,11 +373,9 @@ def _restore_files(
     if given := read_text(password).strip().encode():
         texts[PASSWORD_FILE] = read_text(password)
         own = folder / PASSWORD_FILE
-        if own.exists() and given[:-1].startswith(own.read_bytes().strip()):
+        if exists(own) and given[:-1].startswith(own.read_bytes().strip()):
             say(f"{own.name} is restored. It was cut short, and is now {set_aside(own).name}.")
-    restored = {
-        folder.resolve() / name for name in content["files"] if not (folder / name).exists()
-    }
+    restored = {folder.resolve() / name for name in content["files"] if not exists(folder / name)}
     _add_missing(folder, texts)
     config = read(folder / content["config"])
     if config.manifest in restored:
@@ -398,7 +394,7 @@ def _set_keys_aside(
     retired = filter(is_damaged_json, (folder / REPLACED).glob("*.json"))
     for file in [*damaged_key_files(folder), *retired]:
         keystore = file.with_suffix(".json")
-        is_typed = file.name == OWNERS_PASSWORD and not (file.exists() or restores_password)
+        is_typed = file.name == OWNERS_PASSWORD and not (exists(file) or restores_password)
         if not is_typed and find_address(keystore) in (None, *saved):
             for part in filter(Path.exists, (keystore, accounts.password_file_of(keystore))):
                 say(f"The key {file.stem} is damaged. {part.name} is now {set_aside(part).name}.")
@@ -420,24 +416,24 @@ async def _restore_keys(
         # A key that is being replaced is already revoked, but is still needed for signing.
         is_current = "/" not in name and name + NEXT not in keys
         retired = keystore_of(config.keys / REPLACED, f"{name}-{address}")
-        if keystore.exists():
+        if exists(keystore):
             keystore = retired
         elif is_current and owner and await is_revoked(platform, owner, address):
             say(f"The key {name} was replaced since: `rackstream key replace` makes a new one.")
             keystore = retired
         ensure_key(keystore.parent, keystore.stem, bytes.fromhex(secret))
-    if not keystore_of(config.keys, "session").exists():
+    if not exists(keystore_of(config.keys, "session")):
         (config.keys / API_KEY_FILE).unlink(missing_ok=True)
 
 
 def _drop_replaced_token(config: Config, content: dict[str, Any]) -> None:
     """Delete the backup's admission token, if its key was replaced since."""
     token = programs.token_file(config)
-    if "admissions" not in content["keys"] or not token.exists():
+    if "admissions" not in content["keys"] or not exists(token):
         return
     saved_key = Signer(bytes.fromhex(content["keys"]["admissions"])).address
     keystore = keystore_of(config.keys, "admissions")
-    is_current = keystore.exists() and accounts.address_in(keystore) == saved_key
+    is_current = exists(keystore) and accounts.address_in(keystore) == saved_key
     if not is_current and read_text(token) in content["files"].values():
         token.unlink()
 
@@ -475,6 +471,6 @@ def _restore_databases(config: Config, dumps: dict[str, Path]) -> None:
             # Start above all earlier row ids: fewer than one row is written per millisecond.
             postgres.load(database, dump, first_number=int(now * 1_000))
     write_private(config.data / programs.RESTORED_FILE, str(int(time.time())))
-    if data.exists():
+    if exists(data):
         data.rename(config.data / f"postgres-before-{int(now)}")
     new.rename(data)

@@ -12,6 +12,7 @@ from typing import Any, Final
 
 import click
 
+from rackstream.files.presence import exists, is_dir
 from rackstream.hosting import permissions
 from rackstream.hosting.environment import adopt_environment
 from rackstream.kit.cli.needs import Needs
@@ -169,7 +170,7 @@ def init(path: Path, **given: Any) -> None:
     from rackstream.hosting import scaffold
     from rackstream.hosting.config import OWN_PLATFORM
 
-    if path.exists():
+    if exists(path):
         raise click.ClickException(f"{path} already exists: edit it, then run `rackstream apply`")
     if given["rpc_url"] is None:
         if not sys.stdin.isatty():
@@ -436,7 +437,7 @@ def backup(target: str | None, keep: int | None, path: Path) -> None:
     target = target or f"{file.path.with_name('backups')}/"
     archive = Path(target)
     names_folder = target.endswith(("/", "/."))
-    if archive.is_dir() or (names_folder and not archive.exists()):
+    if is_dir(archive) or (names_folder and not exists(archive)):
         archive /= time.strftime("%Y-%m-%dT%H%M%SZ.tar", time.gmtime())
     wants_several = names_folder or keep is not None
     if wants_several and not archive.match(backup.DEFAULT_NAMES):

@@ -25,6 +25,7 @@ from rackstream.features.clusters import cluster_file, gpu_manifests
 from rackstream.features.clusters.cluster_file import ClusterFile
 from rackstream.features.platform.rollout import ROLES
 from rackstream.files.config import Problems, as_table, check_keys, read_table, refuse, text_in
+from rackstream.files.presence import exists, is_dir
 from rackstream.fleet.fleet_file import (
     parse_image_tokens,
     parse_images,
@@ -254,7 +255,7 @@ class Config:
 def read(path: Path) -> Config:
     """Parse `rackstream.toml`. Raises InvalidInput with all problems, or ConfigurationError if the
     file is missing."""
-    if not path.exists():
+    if not exists(path):
         raise ConfigurationError(
             f"there is no {path}: `rackstream init` writes it", value=str(path)
         )
@@ -362,7 +363,7 @@ def _whole_number(value: object, name: str) -> int:
 def _platform(document: Mapping[str, Any], folder: Path) -> str:
     text = text_in(document, "platform")
     is_misspelled = text != OWN_PLATFORM and text.strip().lower() == OWN_PLATFORM
-    if is_misspelled and not (folder / text).is_dir():
+    if is_misspelled and not is_dir(folder / text):
         raise Malformed("platform", text, f'"{OWN_PLATFORM}" in lower case, a URL or a folder')
     return text
 

@@ -17,6 +17,7 @@ import click
 
 from rackstream.errors import InvalidInput
 from rackstream.files.config import read_text
+from rackstream.files.presence import exists
 from rackstream.kit.cli.nouns import SHELL_VARIABLES
 
 FILE: Final = "rackstream.env"
@@ -33,7 +34,7 @@ def describe_environment() -> str:
 def adopt_environment(ctx: click.Context, folder: Path) -> None:
     """Load `rackstream.env` into the environment. Variables set by the user's shell win."""
     try:
-        if not (folder / FILE).exists():
+        if not exists(folder / FILE):
             return
         words = shlex.split(read_text(folder / FILE), comments=True)
     except (OSError, InvalidInput, ValueError) as error:

@@ -10,6 +10,7 @@ from typing import Any
 from rackstream.chain import deployments
 from rackstream.errors import ConfigurationError, InvalidInput
 from rackstream.files.config import read_table
+from rackstream.files.presence import is_file
 from rackstream.hosting.config import NODE_ACCOUNT, OWN_PLATFORM
 from rackstream.hosting.keystores import find_address
 from rackstream.types import Address
@@ -50,13 +51,13 @@ class Identity:
 
     def _read(self, part: str, file: Path, *keys: str) -> bool:
         """Store the file's value at the path `keys` as `part`. Return whether it could be read."""
-        if not file.is_file():
+        if not is_file(file):
             return False
         try:
             value: Any = read_table(file, file.stat().st_size)
             for key in keys:
                 value = value[key]
-        except (InvalidInput, KeyError, TypeError):
+        except InvalidInput, KeyError, TypeError:
             self.damaged.append(file)
             return False
         self.parts[part] = value

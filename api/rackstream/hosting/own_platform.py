@@ -23,6 +23,7 @@ from rackstream.features.shares import plans as shares
 from rackstream.features.shares.contract import InvestorClass, investor_id_of
 from rackstream.features.shares.messages import attestation_terms
 from rackstream.features.shares.reader import new_attestation
+from rackstream.files.presence import exists
 from rackstream.formatting import UNIT, coins, price
 from rackstream.hosting import gas
 from rackstream.hosting.config import Config
@@ -191,7 +192,7 @@ async def make_api_key(run: Run, config: Config) -> None:
             platform, owner, key=key, gateway=gateway, limit_usd6=_TRIAL_USD6, until=until
         )
         await run.send(plan)
-    if not path.exists() and not run.mode.dry_run:
+    if not exists(path) and not run.mode.dry_run:
         secret = accounts.unlock("session", keystore_of(config.keys, "session"))
         write_private(path, ApiKey(owner, secret).text() + "\n")
         run.say(f"{path} is an API key for {price(_TRIAL_USD6)} in test dollars.")

@@ -17,6 +17,7 @@ import psycopg
 from rackstream.deadline import Deadline
 from rackstream.domain.signing.codec import address_bytes
 from rackstream.errors import ConfigurationError
+from rackstream.files.presence import exists
 from rackstream.kit.processes import ProcessFailure, Supervisor, signals_deferred
 from rackstream.store.embedded import EmbeddedPostgres
 from rackstream.store.postgres_programs import CannotRun
@@ -82,7 +83,7 @@ class Postgres:
         """
 
         def start() -> None:
-            is_new = not self._data.exists()
+            is_new = not exists(self._data)
             self._server.is_disposable = is_disposable
             self.start()
             supervisor.add(self)
@@ -111,7 +112,7 @@ class Postgres:
     @property
     def has_process(self) -> bool:
         """Whether some process has started the server, and not stopped it."""
-        return (self._data / "postmaster.pid").exists()
+        return exists(self._data / "postmaster.pid")
 
     @contextmanager
     def running(self) -> Iterator[Postgres]:

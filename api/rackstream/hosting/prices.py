@@ -182,7 +182,7 @@ async def _is_current(run: Run, signed: SignedQuote, wanted: Quote) -> bool:
     message = await quote_message(run.platform, run.address, old)
     try:
         replace(signed, operator=run.address).require_signed(message.domain)
-    except (BadSignature, Incoherent):
+    except BadSignature, Incoherent:
         # Signed by another account, or for another deployment.
         return False
     return True

@@ -31,6 +31,7 @@ from rackstream.features.platform.joining import join
 from rackstream.features.platform.reader import members_of
 from rackstream.features.platform.rollout import ROLES
 from rackstream.files.config import read_table, read_text
+from rackstream.files.presence import exists
 from rackstream.fleet.model_servers import ModelServer, discover
 from rackstream.formatting import coins, counted, price
 from rackstream.hosting import config, gas, hardware
@@ -152,7 +153,7 @@ async def create(path: Path, answers: Answers, say: Callable[[str], None]) -> No
     own_account = accounts.find_signer(answers.account).address if answers.account else None
 
     keys = folder / "keys"
-    if (folder / _MANIFEST).exists() and not (keys / "agent.json").exists():
+    if exists(folder / _MANIFEST) and not exists(keys / "agent.json"):
         raise ConfigurationError(
             f"{folder / _MANIFEST} already exists without its key (keys/agent.json), so it"
             f" belongs to another set-up: use another folder"

@@ -21,6 +21,7 @@ from rackstream.errors import ConfigurationError, ContractReverted, Unavailable
 from rackstream.features.clusters.gpu_differences import agents_of
 from rackstream.features.reporters.plans import reporters
 from rackstream.features.reporters.reader import read_operator, read_set
+from rackstream.files.presence import exists
 from rackstream.formatting import utc
 from rackstream.hosting.config import Config
 from rackstream.hosting.gpus import gpu_lists
@@ -44,7 +45,7 @@ def ensure_keys(config: Config) -> None:
     """Create missing keys. Raises ConfigurationError instead if a gateway or agent has run before
     and its key is gone."""
     for name in config.signers:
-        is_lost = not keystore_of(config.keys, name).exists() and (config.data / name).exists()
+        is_lost = not exists(keystore_of(config.keys, name)) and exists(config.data / name)
         if is_lost and name in ("gateway", "agent"):
             raise ConfigurationError(
                 f"the {name}'s key is missing. Restore it from a backup, or replace it with"
@@ -205,7 +206,7 @@ async def find_due(config: Config, platform: Platform) -> list[str]:
         if keystore.stem.endswith(NEXT) and signer.address in await platform.oracle.reporters():
             due.append("reporter")
     keystore = keystore_of(config.keys, f"agent{NEXT}")
-    if keystore.exists() and address_in(keystore) in await _agents_in_force(config, platform):
+    if exists(keystore) and address_in(keystore) in await _agents_in_force(config, platform):
         due.append("agent")
     return due
 

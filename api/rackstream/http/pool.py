@@ -13,7 +13,7 @@ import socket
 import ssl
 from collections.abc import Callable, Iterable
 from functools import cache
-from typing import Final, NamedTuple, Self, TypeVar
+from typing import Final, NamedTuple, Self
 from urllib.parse import SplitResult, quote, unquote_to_bytes, urlsplit
 
 import aiohttp
@@ -30,8 +30,6 @@ _STAGGER_SECONDS: Final = 0.25
 _MAX_HEADER_BYTES: Final = 64 * 1024
 
 _URL_CHARACTERS: Final = "%/?:@!$&'()*+,;="
-
-_P = TypeVar("_P", bound=asyncio.Protocol)
 
 
 class NotConnected(ConnectionError):
@@ -82,7 +80,7 @@ class Response:
         content = self._response.content
         try:
             part = await content.readany()
-        except (aiohttp.ClientError, HttpProcessingError):
+        except aiohttp.ClientError, HttpProcessingError:
             # A customer gets what arrived before the failure. No public method returns it.
             if part := content._read_nowait(-1):
                 return part
@@ -152,7 +150,7 @@ class Origin:
         self.headers |= _login_header(b"authorization", parts)
         self.connect_seconds = connect_seconds
 
-    async def connect(self, create: Callable[[], _P]) -> _P:
+    async def connect[P: asyncio.Protocol](self, create: Callable[[], P]) -> P:
         """Open a connection for another protocol than HTTP, which aiohttp cannot do. A proxy is
         used as a tunnel. Raises NotConnected."""
         loop = asyncio.get_running_loop()
@@ -214,9 +212,9 @@ class _Hop(NamedTuple):
         default_port = 443 if is_tls else 80
         return cls(host, url.port or default_port, is_tls)
 
-    async def open(
-        self, sock: socket.socket, create: Callable[[], _P]
-    ) -> tuple[asyncio.Transport, _P]:
+    async def open[P: asyncio.Protocol](
+        self, sock: socket.socket, create: Callable[[], P]
+    ) -> tuple[asyncio.Transport, P]:
         loop = asyncio.get_running_loop()
         if not self.is_tls:
             return await loop.create_connection(create, sock=sock)
@@ -263,7 +261,7 @@ class ConnectionPool:
             raise NotConnected from cause
         except (aiohttp.ClientConnectorError, aiohttp.ConnectionTimeoutError) as error:
             raise NotConnected from error.__cause__
-        except (aiohttp.InvalidURL, aiohttp.NonHttpUrlClientError):
+        except aiohttp.InvalidURL, aiohttp.NonHttpUrlClientError:
             raise NotConnected from None
         except aiohttp.ClientResponseError:
             raise InvalidResponse from None

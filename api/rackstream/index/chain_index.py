@@ -126,7 +126,7 @@ class ChainIndex:
                     if not self._is_prompt:
                         return None
                     await asyncio.sleep(_RETRY_SECONDS)
-        except (TimeoutError, StoreUnavailable):
+        except TimeoutError, StoreUnavailable:
             self._is_prompt = False
             return None
 

@@ -70,7 +70,7 @@ async def check_budget(http: httpx.AsyncClient, url: str) -> Finding:
     """Ask the running keeper at `url` whether its daily gas budget is used up."""
     try:
         is_used_up = (await http.get(f"{url}/readyz")).json()["isOverBudget"]
-    except (httpx.HTTPError, ValueError, KeyError):
+    except httpx.HTTPError, ValueError, KeyError:
         return unchecked("budget", "the running keeper does not report it")
     if is_used_up:
         return noted(

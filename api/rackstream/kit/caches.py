@@ -9,7 +9,7 @@ from contextlib import asynccontextmanager, contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 from functools import wraps
-from typing import Any, Final, Generic, TypeVar, cast
+from typing import Any, Final, cast
 
 import structlog
 
@@ -26,21 +26,17 @@ ENTRIES_KEPT: Final = 1_000
 _ERROR_SECONDS: Final = 1.0
 _OLDEST: Final = 10
 
-_Key = TypeVar("_Key")
-_Read = TypeVar("_Read")
-_Method = TypeVar("_Method", bound=Callable[..., Coroutine[Any, Any, Any]])
 
-
-class Cache(Generic[_Read]):
+class Cache[Read]:
     """Caches the result of `read` for `seconds`, and an error for one second."""
 
-    def __init__(self, read: Callable[[], Awaitable[_Read]], seconds: float) -> None:
+    def __init__(self, read: Callable[[], Awaitable[Read]], seconds: float) -> None:
         self._read = read
         self._seconds = seconds
-        self._task: asyncio.Future[_Read] | None = None
+        self._task: asyncio.Future[Read] | None = None
         self._until = 0.0
 
-    async def get(self) -> _Read:
+    async def get(self) -> Read:
         clock = asyncio.get_running_loop()
         if self._task is None or clock.time() >= self._until:
             # `_keep` sets the expiry, one turn of the event loop after the task is done.
@@ -50,25 +46,25 @@ class Cache(Generic[_Read]):
         # A visitor who leaves does not cancel the reading for the others.
         return await asyncio.shield(self._task)
 
-    def _keep(self, task: asyncio.Future[_Read]) -> None:
+    def _keep(self, task: asyncio.Future[Read]) -> None:
         # This also retrieves the error if all callers have left.
         has_failed = task.cancelled() or task.exception() is not None
         seconds = min(self._seconds, _ERROR_SECONDS) if has_failed else self._seconds
         self._until = task.get_loop().time() + seconds
 
 
-class KeyedCache(Generic[_Key, _Read]):
+class KeyedCache[Key, Read]:
     """Caches the result of `read` per key. Beyond `size` keys, the oldest is evicted."""
 
     def __init__(
-        self, read: Callable[[_Key], Awaitable[_Read]], size: int, seconds: float = math.inf
+        self, read: Callable[[Key], Awaitable[Read]], size: int, seconds: float = math.inf
     ) -> None:
         self._read = read
         self._seconds = seconds
         self._size = size
-        self._results: dict[_Key, Cache[_Read]] = {}
+        self._results: dict[Key, Cache[Read]] = {}
 
-    async def get(self, key: _Key) -> _Read:
+    async def get(self, key: Key) -> Read:
         result = self._results.get(key)
         if result is None:
             if len(self._results) >= self._size:
@@ -77,10 +73,12 @@ class KeyedCache(Generic[_Key, _Read]):
         return await result.get()
 
 
-def cached(size: int = ENTRIES_KEPT) -> Callable[[_Method], _Method]:
+def cached[Method: Callable[..., Coroutine[Any, Any, Any]]](
+    size: int = ENTRIES_KEPT,
+) -> Callable[[Method], Method]:
     """Give a method a `KeyedCache` in each instance. The method's arguments are the key."""
 
-    def decorate(method: _Method) -> _Method:
+    def decorate(method: Method) -> Method:
         name = f"_cache_of_{method.__name__}"
 
         @wraps(method)
@@ -90,12 +88,12 @@ def cached(size: int = ENTRIES_KEPT) -> Callable[[_Method], _Method]:
                 caches[name] = KeyedCache(lambda key: method(self, *key[0], **dict(key[1])), size)
             return await caches[name].get((values, tuple(named.items())))
 
-        return cast("_Method", get)
+        return cast("Method", get)
 
     return decorate
 
 
-class RecentCache(Generic[_Key, _Read]):
+class RecentCache[Key, Read]:
     """Caches slow results, and refreshes them in the background once they are `seconds` old.
 
     During a refresh, callers get the old result. If that result is `oldest` × `seconds` old or
@@ -105,22 +103,22 @@ class RecentCache(Generic[_Key, _Read]):
 
     def __init__(
         self,
-        read: Callable[[_Key], Awaitable[_Read]],
+        read: Callable[[Key], Awaitable[Read]],
         seconds: float,
         size: int,
         *,
         oldest: int = _OLDEST,
-        keeps: Callable[[_Read], bool] = lambda _: True,
+        keeps: Callable[[Read], bool] = lambda _: True,
     ) -> None:
         self._read = read
         self._max_age = oldest * seconds
         self._keeps = keeps
         self._seconds = seconds
         self._size = size
-        self._results: dict[_Key, tuple[float, _Read]] = {}
-        self._reading: dict[_Key, asyncio.Task[_Read]] = {}
+        self._results: dict[Key, tuple[float, Read]] = {}
+        self._reading: dict[Key, asyncio.Task[Read]] = {}
 
-    async def get(self, key: _Key) -> _Read:
+    async def get(self, key: Key) -> Read:
         kept = self._results.get(key)
         age = math.inf if kept is None else asyncio.get_running_loop().time() - kept[0]
         if age >= self._seconds and key not in self._reading:
@@ -132,11 +130,11 @@ class RecentCache(Generic[_Key, _Read]):
             return kept[1]
         return await asyncio.shield(self._reading[key])
 
-    def forget(self, key: _Key) -> None:
+    def forget(self, key: Key) -> None:
         """Make the next caller wait for a new result."""
         self._results.pop(key, None)
 
-    async def _renew(self, key: _Key) -> _Read:
+    async def _renew(self, key: Key) -> Read:
         try:
             result = await self._read(key)
         finally:
@@ -175,7 +173,7 @@ def missing_parts() -> set[str]:
     return load.missing if load else set()
 
 
-async def in_time(part: str, reading: Awaitable[_Read], seconds: float = 2.0) -> _Read | None:
+async def in_time[Read](part: str, reading: Awaitable[Read], seconds: float = 2.0) -> Read | None:
     """Await the data for an optional part of a web page. On failure or after `seconds`, note the
     name `part` as missing and return None, so that the rest of the page is still shown."""
     load = _page_load.get() or _PageLoad(0)

@@ -25,13 +25,12 @@ from dataclasses import dataclass, field
 from itertools import islice
 from pathlib import Path
 from types import FrameType
-from typing import Final, Protocol, TypeVar
+from typing import Final, Protocol
 
 from rackstream.concurrency import cancel
 from rackstream.deadline import Deadline
 from rackstream.errors import RackstreamError
-
-Result = TypeVar("Result")
+from rackstream.files.presence import exists
 
 STOP_SECONDS = 10.0
 WATCH_SECONDS = 0.1
@@ -131,7 +130,7 @@ def is_answering(url: str) -> bool:
     try:
         with urllib.request.urlopen(url, timeout=2) as answer:  # noqa: S310 - http, ours
             return bool(answer.status == 200)
-    except (OSError, http.client.HTTPException):
+    except OSError, http.client.HTTPException:
         return False
 
 
@@ -257,7 +256,7 @@ class Program:
 
     def log_tail(self) -> str:
         """Return the last lines of the process's log, followed by the log's path."""
-        text = self.log.read_text(errors="replace") if self.log.exists() else ""
+        text = self.log.read_text(errors="replace") if exists(self.log) else ""
         tail = "\n".join(f"  {line}" for line in text.splitlines()[-15:])
         return f"{tail}\n  (complete log: {self.log})"
 
@@ -423,7 +422,7 @@ def signals_deferred(on_signal: Callable[[], None] = lambda: None) -> Iterator[N
             signal.raise_signal(received[0])
 
 
-def run_stopped_by_signals(
+def run_stopped_by_signals[Result](
     main: Coroutine[None, None, Result],
     new_loop: Callable[[], asyncio.AbstractEventLoop] = asyncio.new_event_loop,
 ) -> Result:

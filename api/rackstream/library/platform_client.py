@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 from functools import cached_property
-from typing import TYPE_CHECKING, Self
+from typing import TYPE_CHECKING, Self, cast
 
 from rackstream.kit.cli.run import Run
 from rackstream.library import values
@@ -18,6 +18,7 @@ from rackstream.library.shortcuts import ShortcutVerbs
 from rackstream.library.values import ClusterName
 
 if TYPE_CHECKING:
+    from eth_typing import ChecksumAddress
     from web3 import Web3
     from web3.contract import Contract
 
@@ -76,4 +77,4 @@ class PlatformClient(ReadingVerbs, InvestingVerbs, OperatingVerbs, PrepayingVerb
         )
         if register := self._runner.connection.register_contract:
             register(name, found, abi)
-        return self.web3.eth.contract(self.web3.to_checksum_address(found), abi=abi)
+        return self.web3.eth.contract(cast("ChecksumAddress", found), abi=abi)

@@ -6,6 +6,7 @@ from importlib.resources import files
 from pathlib import Path
 
 from rackstream.deployment.contract_build import find_checkout
+from rackstream.files.presence import is_dir
 
 
 def solidity_remappings() -> dict[str, str]:
@@ -15,7 +16,7 @@ def solidity_remappings() -> dict[str, str]:
     installed package, or in the clone that this package runs from.
     """
     root = Path(str(files("rackstream") / "solidity"))
-    if not root.is_dir():
+    if not is_dir(root):
         root = find_checkout() or root
     return {
         "rackstream": str(root / "contracts"),

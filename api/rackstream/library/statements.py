@@ -7,7 +7,7 @@ from dataclasses import replace
 from datetime import datetime
 from functools import wraps
 from pathlib import Path
-from typing import Any, ParamSpec, TypeVar
+from typing import Any
 
 from rackstream.chain.platform import Platform
 from rackstream.features.portfolios.rate_file import find_rates
@@ -23,15 +23,14 @@ from rackstream.statement.reader import StatementReader
 from rackstream.tables.layout import Layout
 from rackstream.types import Address
 
-_Parameters = ParamSpec("_Parameters")
-_Value = TypeVar("_Value")
 
-
-def accepts_owner_first(method: Callable[_Parameters, _Value]) -> Callable[_Parameters, _Value]:
+def accepts_owner_first[**Parameters, Value](
+    method: Callable[Parameters, Value],
+) -> Callable[Parameters, Value]:
     """Let a method of `(year, owner)` take the owner first, as the console's verb does."""
 
     @wraps(method)
-    def reordered(*arguments: Any, **named: Any) -> _Value:
+    def reordered(*arguments: Any, **named: Any) -> Value:
         client, *given = arguments
         first = given[0] if given else None
         is_account = hasattr(first, "address") or str(first).startswith(("0x", "TEST::"))

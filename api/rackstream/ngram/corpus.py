@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from rackstream.errors import ConfigurationError
+from rackstream.files.presence import is_dir, is_file
 
 CORPUS: Final = Path(__file__).with_name("corpus.txt")
 
@@ -28,7 +29,7 @@ def load_corpus(path: Path = CORPUS) -> str:
         ConfigurationError: A file is missing or cannot be read, or there is no document.
     """
     try:
-        documents = [path] if path.is_file() else _documents(path)
+        documents = [path] if is_file(path) else _documents(path)
         text = "\n\n".join(document.read_text(encoding="utf-8") for document in documents)
     except (OSError, UnicodeDecodeError) as error:
         raise ConfigurationError(
@@ -43,7 +44,7 @@ def load_corpus(path: Path = CORPUS) -> str:
 
 def _documents(folder: Path) -> Iterator[Path]:
     for path in sorted(folder.iterdir()):
-        if path.is_dir():
+        if is_dir(path):
             if not path.name.startswith(".") and path.name not in _NO_PROSE_FOLDERS:
                 yield from _documents(path)
         elif path.suffix in _PROSE_ENDINGS or path.name in _PROSE_NAMES:

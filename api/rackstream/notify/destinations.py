@@ -92,7 +92,7 @@ async def beat(url: str) -> bool:
     try:
         async with AsyncLimitedClient(follow_redirects=True) as http:
             return (await http.get(url)).is_success
-    except (httpx.HTTPError, httpx.InvalidURL):
+    except httpx.HTTPError, httpx.InvalidURL:
         return False
 
 

@@ -417,7 +417,7 @@ async def _has_manifest(peer: Peer, cluster_id: int, root: Digest) -> bool | Non
     """Whether the peer has the manifest; None if it does not answer."""
     try:
         return await peer.has_manifest(ClusterId(cluster_id), root)
-    except (Unavailable, InvalidInput):
+    except Unavailable, InvalidInput:
         return None
 
 

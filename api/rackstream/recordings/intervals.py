@@ -129,7 +129,7 @@ def _seconds(ms: int) -> str:
 
 
 def _gaps(at_ms: Sequence[int], distance: int = 1) -> Counter[int]:
-    return Counter(map(sub, at_ms[distance:], at_ms))
+    return Counter(map(sub, at_ms[distance:], at_ms, strict=False))
 
 
 def _common_gap(gaps: Counter[int]) -> tuple[int, int]:

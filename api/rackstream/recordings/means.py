@@ -6,7 +6,6 @@ import math
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from fractions import Fraction
-from typing import TypeVar
 
 from rackstream.domain.telemetry.epochs import EPOCH_MS
 from rackstream.domain.telemetry.samples import Sample
@@ -33,9 +32,6 @@ class Means:
                 value=float(self.watts),
                 limit=float(minimum),
             )
-
-
-_M = TypeVar("_M", bound=Means)
 
 
 def period_samples(
@@ -83,7 +79,7 @@ def _sample_times(period: range, interval_ms: int, *, is_continued: bool) -> set
     return {*range(period.start, last_ms, interval_ms), last_ms}
 
 
-def rounded_up(hours: Mapping[str, _M]) -> dict[str, _M]:
+def rounded_up[M: Means](hours: Mapping[str, M]) -> dict[str, M]:
     """Round the totals of some GPUs' whole hour up to seconds. Reporters round them down, which
     would turn 99.9 % into 99.89 %."""
     second = Fraction(1, EPOCH_SECONDS)

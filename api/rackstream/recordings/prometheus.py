@@ -125,7 +125,7 @@ class Prometheus:
                 Series(entry["metric"], [entry["value"]] if "value" in entry else entry["values"])
                 for entry in data["result"]
             ]
-        except (KeyError, TypeError):
+        except KeyError, TypeError:
             raise self._failure(answer) from None
 
     def data_in(self, answer: httpx.Response) -> Any:

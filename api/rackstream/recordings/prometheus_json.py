@@ -66,7 +66,7 @@ def table_of(lines: Iterable[str], notes: list[str]) -> Iterator[str]:
             series = [entry for start in starts if (entry := _decode(text, start, notes))]
             merged = _merged(series, units)
             watts = _watts(series)
-        except (KeyError, TypeError, ValueError, OverflowError):
+        except KeyError, TypeError, ValueError, OverflowError:
             raise TableRefused(
                 f"a series of {gpu} has no list of values: save the answer of /api/v1/query_range"
             ) from None
@@ -141,7 +141,7 @@ def _decode(text: str, start: int, notes: list[str]) -> Any:
     """Decode the object at `start`. Returns None if the file ends within it."""
     try:
         return _DECODER.raw_decode(text, start)[0]
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         if _SERIES.search(text, start + 1):
             raise TableRefused(f"the JSON is damaged after character {start:,}") from None
     notes.append("The file was cut off. Its last series, and any after it, are missing.")

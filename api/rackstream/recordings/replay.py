@@ -35,7 +35,7 @@ class PowerModel:
     def counter_mj(self, series: TraceSeries) -> array[int]:
         """Return the energy counter at each of a GPU's samples, and at the end of its last one."""
         covers = map(series.cover_ms, range(len(series.at_ms)))
-        scaled = accumulate(map(self.scaled_mj, series.busy_bps, covers), initial=0)
+        scaled = accumulate(map(self.scaled_mj, series.busy_bps, covers, strict=False), initial=0)
         return array("Q", (energy // BPS for energy in scaled))
 
     def __str__(self) -> str:

@@ -117,7 +117,7 @@ class CompactRequests(Sequence[LlmRequest]):
         return LlmRequest(*(column[index] for column in columns))
 
     def __iter__(self) -> Iterator[LlmRequest]:
-        return map(LlmRequest, self._at_us, self._context, self._generated)
+        return map(LlmRequest, self._at_us, self._context, self._generated, strict=True)
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, Sequence) and tuple(self) == tuple(other)
@@ -219,7 +219,7 @@ def _read_requests(rows: Rows, timed: TimedRows, layout: Layout) -> tuple[list[a
 def _sorted_by_time(columns: list[array[int]]) -> list[array[int]]:
     """Sort the columns by the first one, which has the times."""
     at_us = columns[0]
-    if not any(map(gt, at_us, islice(at_us, 1, None))):
+    if not any(map(gt, at_us, islice(at_us, 1, None), strict=False)):
         return columns
     order = sorted(range(len(at_us)), key=at_us.__getitem__)
     return [array(column.typecode, map(column.__getitem__, order)) for column in columns]

@@ -14,6 +14,7 @@ from typing import Final
 from rackstream.chain.client import ChainClient
 from rackstream.chain.providers import MAX_HEAD_AGE_SECONDS
 from rackstream.errors import RackstreamError
+from rackstream.files.presence import exists
 
 MIN_FREE_BYTES: Final = 100 * 10**6
 """The free disk space that a service needs: room for a few of PostgreSQL's 16 MB log files."""
@@ -23,7 +24,7 @@ _NODE_SECONDS: Final = 3.0
 
 def disk_failure(folder: Path) -> str | None:
     """Describe a nearly full disk. Returns None if it has room or the folder does not exist."""
-    if folder.exists() and (free := shutil.disk_usage(folder).free) < MIN_FREE_BYTES:
+    if exists(folder) and (free := shutil.disk_usage(folder).free) < MIN_FREE_BYTES:
         return f"the disk has {free // 10**6} MB free, and needs {MIN_FREE_BYTES // 10**6} MB"
     return None
 

@@ -104,7 +104,7 @@ class Paymaster:
         """Whether today's budgets still cover this fee."""
         try:
             await self._gas.require_room(_ticket(wallet, ip, ()), self._clock.now(), fee_wei)
-        except (NotAuthorised, StoreUnavailable):
+        except NotAuthorised, StoreUnavailable:
             return False
         return True
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from enum import StrEnum
 from pathlib import Path
-from typing import Annotated, Any, ClassVar, Final, TypeVar
+from typing import Annotated, Any, ClassVar, Final
 
 from pydantic import (
     AfterValidator,
@@ -263,10 +263,7 @@ class BookkeepingSettings(ServiceSettings, FinalitySettings):
     """Settings of a server that stores the content of final blocks in its database."""
 
 
-_Settings = TypeVar("_Settings", bound=BaseSettings)
-
-
-def load(settings: type[_Settings], **given: Any) -> _Settings:
+def load[Settings: BaseSettings](settings: type[Settings], **given: Any) -> Settings:
     """Load a service's settings from the environment. Values in `given` take precedence.
 
     Raises ConfigurationError, which names every missing or invalid variable, but not its value.

@@ -13,7 +13,6 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import TypeVar
 
 from rackstream.chain import deployments
 from rackstream.chain.batches import BatchingClient
@@ -35,8 +34,6 @@ from rackstream.statement.income_statement import Amounts, IncomeStatement, pars
 from rackstream.statement.reader import StatementReader
 from rackstream.tables.layout import Layout
 from rackstream.types import Address
-
-_Result = TypeVar("_Result")
 
 
 def main() -> int:
@@ -120,11 +117,11 @@ def _address_of(holder: str) -> Address:
     return parse_address(holder, "holder")
 
 
-async def _connected(
+async def _connected[Result](
     settings: StatementSettings,
     new_client: type[ChainClient],
-    work: Callable[[Platform], Awaitable[_Result]],
-) -> _Result:
+    work: Callable[[Platform], Awaitable[Result]],
+) -> Result:
     deployment = deployments.load(settings.deployments_dir, settings.chain_id)
     say = partial(print, file=sys.stderr)
     client = new_client.for_deployment(deployment, *settings.rpc_urls, say=say)

@@ -116,7 +116,7 @@ class Figures:
     def between(cls, opening: Moment, closing: Moment) -> Self:
         before = opening.cluster
         after = closing.cluster
-        gpu_time = GpuTime(*map(sub, after.gpu_time, before.gpu_time))
+        gpu_time = GpuTime(*map(sub, after.gpu_time, before.gpu_time, strict=True))
         per_unit = after.stream.per_unit - before.stream.per_unit
 
         def average_down(earned: int) -> int | None:

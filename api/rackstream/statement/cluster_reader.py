@@ -102,7 +102,11 @@ class ClusterMonthsReader(EventReader):
 
     async def _dated(self, total: totals.Total) -> list[Dated]:
         events = await total.events(self._to.number)
-        return list(map(Dated, await map_concurrently(self._time_of, events, _PARALLEL), events))
+        return list(
+            map(
+                Dated, await map_concurrently(self._time_of, events, _PARALLEL), events, strict=True
+            )
+        )
 
     async def _arrears_from_sale(self, cluster_id: ClusterId) -> Sequence[Dated]:
         cluster = await self._platform.registry.cluster(cluster_id, block=self._to.number)

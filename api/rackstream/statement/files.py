@@ -18,6 +18,7 @@ from typing import IO, Any, Final
 from rackstream.errors import Malformed
 from rackstream.features.portfolios.rates import MISSING
 from rackstream.files.atomic import write_export
+from rackstream.files.presence import exists
 from rackstream.formatting import csv_text
 from rackstream.statement.income_statement import IncomeStatement
 from rackstream.statement.tables import CONVERTED, OPTIONAL, RECONCILING, Row, tables_of
@@ -130,7 +131,7 @@ def write_csv(statement: IncomeStatement, path: Path) -> list[Path]:
         kind = title.removesuffix(" out").replace(" ", "-")
         target = path.with_name(f"{path.stem}-{kind}.csv")
         # Do not leave the rows of an earlier statement in this file.
-        if title in OPTIONAL and not rows and not target.exists():
+        if title in OPTIONAL and not rows and not exists(target):
             continue
         with io.StringIO() as file:
             writer = csv.writer(file, lineterminator="\n")

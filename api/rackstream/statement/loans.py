@@ -110,7 +110,7 @@ class LoanPayouts:
     async def _facilities(self, cluster_id: ClusterId) -> tuple[Facility, ...]:
         try:
             return await self._loans.facilities(cluster_id, self._to)
-        except (ContractReverted, UndecodableAnswer):
+        except ContractReverted, UndecodableAnswer:
             # The issuer is not a working Vehicle, so it has no loans. Do not fail the statement.
             return ()
 

@@ -19,7 +19,7 @@ import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
-from typing import Any, Final, Self, TypeVar
+from typing import Any, Final, Self
 
 import psycopg
 from psycopg import errors
@@ -29,8 +29,6 @@ from sqlalchemy.exc import TimeoutError as PoolTimeout
 
 from rackstream.errors import StoreUnavailable
 from rackstream.store.errors import DatabaseDenied, DatabaseReadOnly
-
-_T = TypeVar("_T")
 
 LOST: Final = (
     psycopg.OperationalError,
@@ -148,7 +146,7 @@ class WatchedConnection(psycopg.AsyncConnection):
         arrivals.register(self.fileno(), select.POLLIN)
         return not arrivals.poll(0)
 
-    async def wait(self, gen: PQGen[_T], *args: Any, **kwargs: Any) -> _T:
+    async def wait[T](self, gen: PQGen[T], *args: Any, **kwargs: Any) -> T:
         """Run one of psycopg's exchanges with the server, and abort it if the connection stalls."""
         self._active_at = time.monotonic()
         try:
@@ -164,7 +162,7 @@ class WatchedConnection(psycopg.AsyncConnection):
                 self._watch.cancel()
                 self._watch = None
 
-    def _noting_activity(self, exchange: PQGen[_T]) -> PQGen[_T]:
+    def _noting_activity[T](self, exchange: PQGen[T]) -> PQGen[T]:
         try:
             # Many exchanges end here, without a message to the server.
             wanted = next(exchange)
@@ -177,7 +175,7 @@ class WatchedConnection(psycopg.AsyncConnection):
                     self._active_at = time.monotonic()
                 wanted = exchange.send(ready)
         except StopIteration as end:
-            result: _T = end.value
+            result: T = end.value
             return result
 
     def _start_watching(self) -> None:

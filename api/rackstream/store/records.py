@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import fields
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from _typeshed import DataclassInstance
 
-_Record = TypeVar("_Record", bound="DataclassInstance")
 
-
-def record_of(kind: type[_Record], row: object, /, **converted: object) -> _Record:
+def record_of[Record: DataclassInstance](
+    kind: type[Record], row: object, /, **converted: object
+) -> Record:
     """Build a record from a row. Values in `converted` replace the columns of the same name."""
     names = (field.name for field in fields(kind) if field.name not in converted)
     return kind(**{name: getattr(row, name) for name in names}, **converted)

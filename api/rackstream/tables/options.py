@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
 import click
 
 from rackstream.errors import TableRefused
 from rackstream.tables.layout import Layout
 
-_Command = TypeVar("_Command", bound=Callable[..., Any])
 
-
-def layout_option(example: str, name: str = "--layout") -> Callable[[_Command], _Command]:
+def layout_option[Command: Callable[..., Any]](
+    example: str, name: str = "--layout"
+) -> Callable[[Command], Command]:
     """Create the repeatable click option `--layout`, which passes a `Layout` to the command."""
 
     def parse(_: click.Context, __: click.Parameter, texts: tuple[str, ...]) -> Layout:

@@ -4,14 +4,12 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Callable, Mapping, Sequence
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 import click
 
 from rackstream.errors import TableRefused
 from rackstream.tables.layout import Layout
-
-_Result = TypeVar("_Result")
 
 
 class Question(NamedTuple):
@@ -70,7 +68,9 @@ class Answers:
             click.echo(f"To give these answers in advance, add {option}", err=True)
 
 
-def read_asking(read: Callable[[Layout], _Result], layout: Layout, *, can_ask: bool) -> _Result:
+def read_asking[Result](
+    read: Callable[[Layout], Result], layout: Layout, *, can_ask: bool
+) -> Result:
     """Call `read`, and again with the answers to its questions. Raises what `read` raises."""
     answers = Answers(layout, can_ask=can_ask)
     while True:

@@ -8,7 +8,7 @@ from contextlib import suppress
 from fractions import Fraction
 from http import HTTPStatus
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from fastapi import Request, Response
 from fastapi.responses import RedirectResponse
@@ -50,7 +50,6 @@ from rackstream.web.offices import read_offices
 _PATIENCE_SECONDS: Final = 5
 """The time limit for each optional section of a portfolio page. Slower sections are left out."""
 
-_Read = TypeVar("_Read")
 
 _ACCOUNT_PARTS: Final = (
     "notices",
@@ -137,7 +136,7 @@ async def get_portfolio(
     )
 
 
-async def _optional(part: str, reading: Awaitable[_Read]) -> _Read | None:
+async def _optional[Read](part: str, reading: Awaitable[Read]) -> Read | None:
     return await in_time(part, reading, _PATIENCE_SECONDS)
 
 
@@ -159,7 +158,7 @@ async def _read_parts(
         read_offices(site, reading, account.owner),
         _read_gpu_times(site, reading, account),
     ]
-    found = await asyncio.gather(*map(_optional, _ACCOUNT_PARTS, readings))
+    found = await asyncio.gather(*map(_optional, _ACCOUNT_PARTS, readings, strict=True))
     return dict(zip(_ACCOUNT_PARTS, found, strict=True))
 
 

@@ -12,6 +12,7 @@ from tests.bench.environments import install
 from tests.bench.fleet import stand_in
 from tests.support.gateway.model_servers import installed_servers
 from tests.support.gateway.selling import GatewayProcess
+from tests.support.servers.older_python import python_for
 from tests.support.servers.ports import standing_ports
 
 ROUTER_VERSION = "0.1.17"
@@ -23,7 +24,7 @@ class SourceGateway(GatewayProcess):
     """A gateway that runs the source in its PYTHONPATH."""
 
     def _new(self) -> Program:
-        command = [sys.executable, "-m", "rackstream.gateway"]
+        command = [python_for(self.environment["PYTHONPATH"]), "-m", "rackstream.gateway"]
         return Program("gateway", command, self.environment, self._log, is_ready=self._is_ready)
 
 

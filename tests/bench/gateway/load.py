@@ -176,7 +176,7 @@ class Customer:
         sent = time.perf_counter()
         try:
             status, first, answer_head, answer = await connection.ask(head, body)
-        except (OSError, EOFError, ValueError):
+        except OSError, EOFError, ValueError:
             connection.close()
             status, first, answer_head, answer = 0, sent, b"", b""
         last = time.perf_counter()

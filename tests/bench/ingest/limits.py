@@ -14,6 +14,7 @@ import time
 import aiohttp
 import numpy as np
 import psycopg
+from btclib_secp256k1 import recovery
 
 from rackstream.domain.signing.hash_arrays import keccak256_array
 from rackstream.domain.signing.hashing import keccak256
@@ -26,13 +27,11 @@ PACKED_BYTES, JSON_BYTES = 582, 1_600
 
 
 def recoveries(count: int = 10_000) -> float:
-    from coincurve import PrivateKey, PublicKey
-
     digest = keccak256(b"")
-    signature = PrivateKey(digest).sign_recoverable(digest, hasher=None)
+    signature, parity = recovery.sign(digest, digest)
     started = time.process_time()
     for _ in range(count):
-        PublicKey.from_signature_and_message(signature, digest, hasher=None)
+        recovery.recover(digest, signature, parity)
     return count / (time.process_time() - started)
 
 

@@ -185,7 +185,9 @@ async def test_request__settled_externally_within_a_batch__receipt_has_refund(
 
     async with asyncio.timeout(60):
         receipts = [await receipt_of(gateway, receipt_id) for receipt_id in ids]
-        while not all(map(contains, receipts, ("collection", "collection", "refund"))):
+        while not all(
+            map(contains, receipts, ("collection", "collection", "refund"), strict=False)
+        ):
             await asyncio.sleep(0.2)
             receipts = [await receipt_of(gateway, receipt_id) for receipt_id in ids]
     assert ["collection" in receipt_json for receipt_json in receipts] == [True, True, False]

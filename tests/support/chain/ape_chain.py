@@ -6,7 +6,6 @@ import asyncio
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
-from typing import TypeVar
 
 from ape import chain, networks
 from ape.contracts import ContractInstance
@@ -17,8 +16,6 @@ from rackstream.chain.deployments import ContractRecord
 from rackstream.deployment.ape_project import configure
 from rackstream.deployment.network import connected_chain_id, node_url
 from rackstream.types import Address
-
-Result = TypeVar("Result")
 
 
 @contextmanager
@@ -35,7 +32,7 @@ def connected(url: str) -> Iterator[None]:
         yield
 
 
-def query_chain(
+def query_chain[Result](
     chain_id: int,
     query: Callable[[ChainClient], Awaitable[Result]],
     *,

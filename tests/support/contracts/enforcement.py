@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from enum import IntEnum
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 import pytest
 from ape import chain
@@ -29,7 +29,7 @@ ORDER_LIFE = 90 * DAY
 REFERENCE = b"\x0d" * 32
 ZERO_ADDRESS = "0x" + "00" * 20
 
-Wallet: TypeAlias = AccountAPI | str
+type Wallet = AccountAPI | str
 
 
 class FreezeState(NamedTuple):

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from enum import IntEnum
 from itertools import repeat
-from typing import Any, TypeAlias
+from typing import Any
 
 from ape import chain
 from ape.api import AccountAPI, ReceiptAPI
@@ -50,7 +50,7 @@ TYPES = {
     ],
 }
 
-Signer: TypeAlias = Any
+type Signer = Any
 """An account of ape, or a key of eth_account."""
 Parts = int | Sequence[tuple[int, int]]
 """The place in the list of clusters of the one that gets all, or (place, 10⁻⁶ dollars) of each."""

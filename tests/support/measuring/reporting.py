@@ -165,6 +165,7 @@ class ReporterProcess:
         self.account = account
         self.url = f"http://127.0.0.1:{port}"
         self.environment = environment
+        self.python = sys.executable
         self._log = log
         self._program = self._of("rackstream.oracle")
 
@@ -228,7 +229,7 @@ class ReporterProcess:
     def _of(self, module: str, *arguments: str, **environment: str) -> Program:
         return ForkedProgram(
             self.account.name,
-            [sys.executable, "-m", module, *arguments],
+            [self.python, "-m", module, *arguments],
             self.environment | environment,
             self._log,
             lambda: True,

@@ -21,6 +21,7 @@ from tests.support.gateway.ngram import NgramProcess
 from tests.support.operating import ordinary_user
 from tests.support.operating.hosted import Hosted
 from tests.support.servers.forked import ForkedProgram, run_forked
+from tests.support.servers.older_python import older_python
 from tests.support.servers.ports import standing_ports
 
 HERE = Path(__file__).parent
@@ -194,14 +195,18 @@ class Machine(ExitStack):
         self.serve.launch()
 
     def install(self, commit: str) -> None:
-        """Use a commit that pip has installed. Its dependencies are those of the tests."""
-        subprocess.run(
-            [sys.executable, "-m", "venv", "--without-pip", self.root / "venv"], check=True
-        )
-        (packages,) = self.root.glob("venv/lib/python*/site-packages")
-        (packages / "locked.pth").write_text(sysconfig.get_path("purelib"))
-        self.python, self.environment["PYTHONPATH"] = str(self.root / "venv/bin/python"), str(HERE)
-        self._pip(INSTALL, commit)
+        """Use an older commit that pip has installed, with the dependencies of 0.14.0."""
+        self._make_environment(older_python(), "older-venv")
+        self._pip(f"{INSTALL} --no-deps", commit)
+
+    def _make_environment(self, python: str, name: str) -> None:
+        """Use a new environment, which also has the packages of `python`."""
+        folder = self.root / name
+        subprocess.run([python, "-m", "venv", "--without-pip", folder], check=True)
+        (packages,) = folder.glob("lib/python*/site-packages")
+        (locked,) = Path(python).parents[1].glob(f"lib/{packages.parent.name}/site-packages")
+        (packages / "locked.pth").write_text(str(locked))
+        self.python, self.environment["PYTHONPATH"] = str(folder / "bin/python"), str(HERE)
 
     def _pip(self, line: str, commit: str) -> None:
         # Older versions of pip refuse a URL without a host.
@@ -220,6 +225,7 @@ class Machine(ExitStack):
         for line in re.findall(r"```sh\n(.*?)```", section, re.DOTALL)[0].splitlines():
             command, _, file = line.partition(" > ")
             if line.startswith("pip"):
+                self._make_environment(sys.executable, "venv")
                 head = ["git", "-C", HERE, "rev-parse", "HEAD"]
                 self._pip(line, subprocess.check_output(head, text=True).strip())
             elif file:

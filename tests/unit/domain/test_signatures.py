@@ -4,6 +4,7 @@ import json
 
 import pytest
 from eth_account import Account
+from eth_account.messages import encode_defunct
 from eth_keys.datatypes import PrivateKey
 from hypothesis import given
 from hypothesis import strategies as st
@@ -30,6 +31,11 @@ def test_sign__any_key_and_digest__equals_eth_keys(key, digest):
     assert str(signer.address) == reference.public_key.to_checksum_address()
     assert signer.sign(digest) == expected[:64] + bytes([27 + expected[64]])
     assert recover(digest, signer.sign(digest)) == signer.address
+
+
+def test_sign_message__text__equals_eth_account():
+    key, message = b"\x01" * 32, encode_defunct(text="Zoë signs in")
+    assert Signer(key).sign_message(message) == Account.sign_message(message, key).signature
 
 
 def test_recover__another_digest__is_another_account():

@@ -26,27 +26,27 @@ def fake_python(folder: Path, name: str, prints: str, status: int = 0) -> Path:
 def test_find_python__first_candidate_is_too_new__returns_the_next_supported_one(
     tmp_path, monkeypatch
 ):
-    fake_python(tmp_path, "python3", prints="3 14")
-    fitting = fake_python(tmp_path, "python3.13", prints="3 13")
+    fake_python(tmp_path, "python3", prints="3.15")
+    fitting = fake_python(tmp_path, "python3.14", prints="3.14")
     monkeypatch.setenv("PATH", str(tmp_path))
     assert environment.find_python(asked=None) == str(fitting)
 
 
 def test_find_python__none_fits__says_what_was_found_and_what_is_needed(tmp_path, monkeypatch):
-    new = fake_python(tmp_path, "python3", prints="3 14")
-    bare = fake_python(tmp_path, "python3.11", prints="No module named ensurepip", status=1)
+    new = fake_python(tmp_path, "python3", prints="3.15")
+    bare = fake_python(tmp_path, "python3.14", prints="No module named ensurepip", status=1)
     monkeypatch.setenv("PATH", str(tmp_path))
     with pytest.raises(SystemExit) as refusal:
         environment.find_python(asked=None)
     message = str(refusal.value)
-    assert "3.11, 3.12 or 3.13 is needed" in message
-    assert f"{new}: 3.14" in message
+    assert "3.14 is needed" in message
+    assert f"{new}: 3.15" in message
     assert f"{bare}: cannot make environments" in message
     assert "make PYTHON=" in message
 
 
 def test_find_python__requested_version_missing__does_not_fall_back(tmp_path, monkeypatch):
-    fake_python(tmp_path, "python3", prints="3 12")
+    fake_python(tmp_path, "python3", prints="3.14")
     monkeypatch.setenv("PATH", str(tmp_path))
     with pytest.raises(SystemExit, match=r"python3\.9: not found"):
         environment.find_python(asked="python3.9")
@@ -55,25 +55,22 @@ def test_find_python__requested_version_missing__does_not_fall_back(tmp_path, mo
 def test_find_python__only_the_venvs_own_interpreter__fails(tmp_path, monkeypatch):
     monkeypatch.setattr(environment, "VENV", tmp_path / ".venv")
     (tmp_path / ".venv").mkdir()
-    fake_python(tmp_path / ".venv" / "bin", "python3", prints="3 12")
+    fake_python(tmp_path / ".venv" / "bin", "python3", prints="3.14")
     monkeypatch.setenv("PATH", str(tmp_path / ".venv" / "bin"))
     with pytest.raises(SystemExit):
         environment.find_python(asked=None)
 
 
-def test_supported_versions__pyproject_makefile_and_readme__all_agree():
-    oldest = environment.SUPPORTED[0]
-    newest = environment.SUPPORTED[-1]
+def test_supported_version__pyproject_image_and_readme__all_agree():
+    major, minor = map(int, environment.SUPPORTED.split("."))
     project = tomllib.loads((environment.ROOT / "pyproject.toml").read_text())["project"]
-    assert project["requires-python"] == f">={oldest[0]}.{oldest[1]},<{newest[0]}.{newest[1] + 1}"
-    makefile = (environment.ROOT / "Makefile").read_text()
-    assert f"for name in {' '.join(environment.CANDIDATES)};" in makefile
-    for text in (makefile, (environment.ROOT / "README.md").read_text()):
-        assert f"Python {environment.SUPPORTED_WORDS} and make" in text
+    assert project["requires-python"] == f">={major}.{minor},<{major}.{minor + 1}"
+    assert f"python:{major}.{minor}-" in (environment.ROOT / "Containerfile").read_text()
+    assert f"Python {major}.{minor} and make" in (environment.ROOT / "README.md").read_text()
 
 
 def test_version_of__this_interpreter__its_version():
-    assert environment.version_of(sys.executable) == sys.version_info[:2]
+    assert environment.version_of(sys.executable) == "{}.{}".format(*sys.version_info)
 
 
 @pytest.fixture
@@ -131,16 +128,6 @@ def test_ensure_packages__link_to_another_environment__is_refused_and_leaves_it_
     with pytest.raises(SystemExit, match=f"{link} is a link to {other}.*remove the link"):
         environment.ensure_packages(sys.executable, is_development=False)
     assert sorted(other.rglob("*")) == before
-
-
-def test_warn_if_not_used__another_version__names_the_remedy(tmp_path, monkeypatch, capsys):
-    monkeypatch.setattr(environment, "VENV", tmp_path)
-    fake_python(tmp_path / "bin", "python", prints="3 13")
-    environment.warn_if_not_used(str(fake_python(tmp_path, "same", prints="3 13")))
-    assert capsys.readouterr().err == ""
-    other = fake_python(tmp_path, "other", prints="3 12")
-    environment.warn_if_not_used(str(other))
-    assert f"keeps its Python 3.13; delete .venv to use {other}" in capsys.readouterr().err
 
 
 def test_put_sources_on_path__from_another_folder__runs_the_command(tmp_path):

@@ -6,16 +6,13 @@ import asyncio
 import threading
 from collections.abc import Callable
 from concurrent.futures import Future
-from typing import Generic, TypeVar
-
-T = TypeVar("T")
 
 
 class CallHangs(Exception):
     """The call did not return in time, or an earlier one still has not returned."""
 
 
-class DriverCalls(Generic[T]):
+class DriverCalls[T]:
     """Runs blocking GPU driver calls with a deadline, one at a time, each in its own thread.
 
     A call that misses its deadline is abandoned: its thread cannot be ended and its result is
@@ -50,7 +47,7 @@ class DriverCalls(Generic[T]):
             raise CallHangs(f"the GPU driver did not answer within {seconds:.3g} s") from None
 
 
-def _store_result(running: Future[T], call: Callable[[], T]) -> None:
+def _store_result[T](running: Future[T], call: Callable[[], T]) -> None:
     try:
         result = call()
     except BaseException as error:  # noqa: BLE001 - the caller gets whatever it was

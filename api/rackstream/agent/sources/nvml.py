@@ -156,7 +156,7 @@ class _Gpu:
         if self._with_pdi:
             try:
                 self._uuid = name_with_pdi(self._uuid, nvml.nvmlDeviceGetPdi(handle))
-            except (nvml.NVMLError_NotSupported, nvml.NVMLError_FunctionNotFound):
+            except nvml.NVMLError_NotSupported, nvml.NVMLError_FunctionNotFound:
                 raise SourceUnavailable(
                     "has no PDI (chip id), so it cannot attest: the GPU or its driver is too old"
                 ) from None

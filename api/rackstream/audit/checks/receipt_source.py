@@ -32,6 +32,7 @@ from rackstream.domain.signing.codec import parse_digest, parse_json, to_hex
 from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.errors import InvalidInput, Malformed, NotFound, RackstreamError, reason_of
 from rackstream.files.config import read_json
+from rackstream.files.presence import is_dir
 from rackstream.http.body_limit import BULK_MAX_BYTES
 from rackstream.http.limited import AsyncLimitedClient
 from rackstream.redaction import host_of
@@ -141,7 +142,7 @@ class ReceiptSource:
         """Add all JSON files in a folder. Receipts with a wrong signature are listed in `faulty`.
         Raises InvalidInput if the folder is missing, or a file holds neither batches nor
         receipts."""
-        if not folder.is_dir():
+        if not is_dir(folder):
             raise Malformed("receipts", str(folder), "a folder")
         newest = dict[KeyChannel, int]()
         complete = set[KeyChannel]()

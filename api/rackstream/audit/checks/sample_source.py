@@ -19,7 +19,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import httpx
 
@@ -36,6 +36,7 @@ from rackstream.errors import (
     NotFound,
     reason_of,
 )
+from rackstream.files.presence import is_file
 from rackstream.http.body_limit import BULK_MAX_BYTES
 from rackstream.http.limited import AsyncLimitedClient
 from rackstream.redaction import host_of
@@ -45,8 +46,6 @@ _TIMEOUT_SECONDS: Final = 30.0
 
 # Seconds between attempts. An audit can take days, and should survive a store's restart.
 _ARCHIVE_PAUSES: Final = (1, 2, 4, 8, 16, 32)
-
-_Result = TypeVar("_Result")
 
 
 @dataclass(frozen=True, slots=True)
@@ -150,7 +149,7 @@ class SampleSource:
         path = f"/v1/clusters/{cluster_id}/gpus?root={to_hex(root)}"
         return await self._document(gpus_name(root), path, fault_of)
 
-    async def from_archive(self, read: Callable[[Archive], Awaitable[_Result]]) -> _Result:
+    async def from_archive[Result](self, read: Callable[[Archive], Awaitable[Result]]) -> Result:
         """Call `read` on the archive. Raises NotFound if it fails. An unavailable archive is
         retried for a minute. If it is still unavailable then, all later calls fail at once."""
         assert self.archive is not None
@@ -185,7 +184,7 @@ class SampleSource:
 
     async def _read(self, name: str, path: str, fault_of: FaultFinder) -> bytes:
         file = None if self._folder is None else self._folder / name
-        if file is not None and file.is_file():
+        if file is not None and is_file(file):
             return file.read_bytes()
         refusals = [] if file is None else [f"there is no {file}"]
         refusals += self._silent.values()

@@ -109,7 +109,7 @@ class ProofCheck:
             reporter_sets = await self._history.reporter_sets(epoch, self._set_id)
             proof.check_challenges(self._domain, reporter_sets)
             reports = own_reports(proof, await self._roster_at(cluster_id, epoch))
-        except (InvalidInput, BadSignature, WrongAgent):
+        except InvalidInput, BadSignature, WrongAgent:
             return None
         verdicts, _ = await asyncio.get_running_loop().run_in_executor(
             self._workers, judge, replace(proof, reports=reports), family, self._domain, {}
@@ -139,7 +139,7 @@ class ProofCheck:
                 try:
                     manifest = await self._manifest(cluster_id, root)
                     roster = await asyncio.to_thread(_roster_of, manifest, root)
-                except (NotFound, InvalidInput):
+                except NotFound, InvalidInput:
                     roster = None
                 self._rosters[cluster_id, root] = roster
             return self._rosters[cluster_id, root]

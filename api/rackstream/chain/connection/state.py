@@ -9,7 +9,7 @@ from contextlib import suppress
 from typing import Any, Final
 
 from rackstream.chain.abi import encode
-from rackstream.chain.node import Node, Result, hex_bytes, integer
+from rackstream.chain.node import Node, hex_bytes, integer
 from rackstream.chain.providers import Providers, tag
 from rackstream.chain.views import Block, Fees
 from rackstream.domain.signing.codec import to_hex
@@ -193,7 +193,7 @@ class StateClient(Providers):
             return True
         return time.monotonic() < self._pinned_until
 
-    async def _read_state(
+    async def _read_state[Result](
         self, block: int | str, method: str, subject: object, read: Callable[[Any], Result]
     ) -> Result:
         """Send a request with the parameters `[subject, block]`, such as `eth_getBalance`. If the

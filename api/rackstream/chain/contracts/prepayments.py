@@ -67,7 +67,7 @@ async def is_blocked(platform: Platform, prepaid: Prepaid, block: At = "latest")
     address = platform.get(Prepayments).address
     try:
         return await platform.stablecoin.is_blacklisted(address, block=block)
-    except (ContractReverted, UndecodableAnswer):
+    except ContractReverted, UndecodableAnswer:
         # Not every stablecoin has a blacklist.
         return False
 

@@ -231,5 +231,5 @@ def _read(file: Path) -> Entry:
             block=int(facts["block"]),
             confirmed_at=int(facts["confirmedAt"]),
         )
-    except (OSError, ValueError, KeyError, TypeError):
+    except OSError, ValueError, KeyError, TypeError:
         return entry

@@ -38,5 +38,5 @@ def load(records: Path) -> LocalUrls | None:
     """Read the URLs. Returns None if the file is missing or damaged: each start writes it anew."""
     try:
         return LocalUrls(**json.loads((records / FILE_NAME).read_bytes()))
-    except (OSError, ValueError, TypeError):
+    except OSError, ValueError, TypeError:
         return None

@@ -46,6 +46,7 @@ from rackstream.errors import (
     RackstreamError,
     Unavailable,
 )
+from rackstream.files.presence import exists
 from rackstream.types import Address
 
 _ALIGNED_BLOCKS: Final = 256
@@ -215,7 +216,7 @@ class EventCache:
         newest = await self._newest()
         if newest <= self._kept_until:
             return
-        if not self._is_usable or not self._path.exists():
+        if not self._is_usable or not exists(self._path):
             return
         with self._guarded():
             query = "SELECT max(last) FROM spans WHERE address = ?"

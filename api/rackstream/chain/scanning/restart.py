@@ -3,24 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from typing import TypeVar
 
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts.totals import MissingEvents
 from rackstream.chain.node import StatePruned
-
-_Result = TypeVar("_Result")
 
 
 class _Restart(Exception):
     """No ChainError, so that it passes readers that tolerate a faulty node."""
 
 
-async def with_restart(
+async def with_restart[Result](
     client: ChainClient,
-    work: Callable[[], Awaitable[_Result]],
+    work: Callable[[], Awaitable[Result]],
     may_restart: Callable[[], bool] = lambda: True,
-) -> _Result:
+) -> Result:
     """Run `work`. Run it once more if it finds a gap in the events, because its other events may
     have gaps that no total reveals. Do so too if it outlasts the node's state: what it has read is
     cached by then. `may_restart` must be false once the work has had an effect."""
@@ -29,7 +26,7 @@ async def with_restart(
         if may_restart():
             raise _Restart
 
-    async def attempt() -> _Result:
+    async def attempt() -> Result:
         try:
             return await work()
         except MissingEvents:

@@ -232,7 +232,7 @@ def _is_proven(proven: ProvenReceipt, sales: Sales) -> bool:
     opened = sales.opened
     try:
         proven.verify(gateway_domain(opened.chain_id, opened.payments))
-    except (BadSignature, Incoherent):
+    except BadSignature, Incoherent:
         return False
     return (
         proven.receipt.gateway == dev_accounts.GATEWAY.address

@@ -18,6 +18,7 @@ from rackstream.dev.localnet.workspace import Workspace, clear
 from rackstream.errors import ConfigurationError
 from rackstream.files.atomic import write_atomically
 from rackstream.files.config import is_damaged_json
+from rackstream.files.presence import exists
 from rackstream.types import LOCAL_CHAIN_ID
 
 _MARK: Final = (
@@ -76,15 +77,15 @@ class Folder:
     def prepare(self) -> None:
         """Prepare the start of our own Anvil. After a crash, the record goes back to the last
         checkpoint, as the chain does. Raises ConfigurationError rather than lose anything."""
-        saved = self._saved_record.read_bytes() if self._saved_record.exists() else b""
-        if self.chain.exists() and (not saved or is_damaged_json(self._saved_record)):
+        saved = self._saved_record.read_bytes() if exists(self._saved_record) else b""
+        if exists(self.chain) and (not saved or is_damaged_json(self._saved_record)):
             remedy = "Restore it"
-            if self.record.exists() and not is_damaged_json(self.record):
+            if exists(self.record) and not is_damaged_json(self.record):
                 remedy = f"Run `{shlex.join(['cp', str(self.record), str(self._saved_record)])}`"
             raise ConfigurationError(
                 f"the saved chain's record {self._saved_record} is damaged or missing. {remedy}"
             )
-        if not self._saved_record.exists() and self.record.exists():
+        if not exists(self._saved_record) and exists(self.record):
             raise ConfigurationError(
                 f"the deployment record {self.record} belongs to another chain. Choose another"
                 f" folder, or give the URL of that chain's running node",
@@ -93,7 +94,7 @@ class Folder:
         if saved and saved != _NEVER_SAVED:
             try:
                 newest_block(self.chain)
-            except (OSError, ValueError):
+            except OSError, ValueError:
                 raise ConfigurationError(
                     f"the saved chain {self.chain} is damaged. Restore it from a backup"
                 ) from None
@@ -121,7 +122,7 @@ class Folder:
         }
         for name, text in files.items():
             file = self.path / name
-            if not file.exists() or file.read_bytes().startswith(_MARK.encode()):
+            if not exists(file) or file.read_bytes().startswith(_MARK.encode()):
                 write_atomically(file, (_MARK + text).encode())
 
 

@@ -71,7 +71,7 @@ class Host:
                 with suppress(BrokenPipeError):
                     self._socket.send((method, arguments))
                 answer = self._socket.recv()
-            except (EOFError, OSError):
+            except EOFError, OSError:
                 raise ProcessFailure(
                     "the local system has stopped: start it again with rackstream.local()"
                 ) from None

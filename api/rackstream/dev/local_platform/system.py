@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Final, TypeVar
+from typing import Final
 
 from rackstream.agent import push_route
 from rackstream.chain import deployments
@@ -46,6 +46,7 @@ from rackstream.errors import ConfigurationError, Conflict, NotFound, OutOfRange
 from rackstream.features.platform.plans import make_minter
 from rackstream.features.shortcuts.instalments import release_due
 from rackstream.files.atomic import write_atomically
+from rackstream.files.presence import exists
 from rackstream.hosting.postgres import Postgres
 from rackstream.kit.cli.connection import Connection
 from rackstream.kit.processes import (
@@ -60,8 +61,6 @@ from rackstream.kit.processes import (
 from rackstream.service.web.server import listen, serving_in_thread
 from rackstream.store.errors import DatabaseOfAnother
 from rackstream.types import LOCAL_CHAIN_ID, ClusterId
-
-_Value = TypeVar("_Value")
 
 _POLL_MS: Final = 50
 _RELEASE_SECONDS: Final = 10
@@ -414,8 +413,8 @@ class LocalSystem:
         )
         return self._running[name]
 
-    def _on_chain(self, act: Callable[[Actors], Awaitable[_Value]]) -> _Value:
-        async def run() -> _Value:
+    def _on_chain[Value](self, act: Callable[[Actors], Awaitable[Value]]) -> Value:
+        async def run() -> Value:
             async with actors_on(self._node, self._supervisor, self._folder.records) as actors:
                 return await act(actors)
 
@@ -426,10 +425,10 @@ def _open_folder(options: Options, ending: ExitStack) -> Folder:
     """Choose the folders, and lock them. Raises ConfigurationError or ProcessFailure."""
     path = options.folder or Path(ending.enter_context(TemporaryDirectory(prefix="rackstream-")))
     records = path / deployments.DIRECTORY
-    has_record_here = deployments.path_of(deployments.DIRECTORY, LOCAL_CHAIN_ID).exists()
+    has_record_here = exists(deployments.path_of(deployments.DIRECTORY, LOCAL_CHAIN_ID))
     if options.deployments is not None:
         records = options.deployments
-    elif options.node is not None and has_record_here and not records.exists():
+    elif options.node is not None and has_record_here and not exists(records):
         records = deployments.DIRECTORY.resolve()
     folder = Folder(path, records)
     try:

@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import Any
 
 from rackstream.files.atomic import write_atomically
+from rackstream.files.presence import exists
 from rackstream.kit.processes import ProcessFailure, Program, service_environment
 
 HOST = "127.0.0.1"
@@ -58,7 +59,7 @@ def rpc_batch(port: int, calls: Sequence[RpcCall], timeout: float = _TIMEOUT_SEC
 def is_answering(port: int) -> bool:
     try:
         rpc(port, "eth_chainId", timeout=2)
-    except (NodeGone, RpcRefused):
+    except NodeGone, RpcRefused:
         return False
     return True
 
@@ -145,7 +146,7 @@ class Anvil:
         )
 
     def start(self) -> None:
-        restored = self._state.exists()
+        restored = exists(self._state)
         if self.generation and not restored:
             raise ProcessFailure("anvil died before its first checkpoint, so it cannot be restored")
         # The clock of a restored chain must not go back.

@@ -22,6 +22,7 @@ from typing import Any, Final, TypedDict
 
 from rackstream.dev.localnet.anvil import Anvil, NodeGone, RpcRefused, rpc, rpc_batch
 from rackstream.files.atomic import write_atomically
+from rackstream.files.presence import exists
 from rackstream.kit.processes import ProcessFailure, free_ports
 
 _KEPT_STATES: Final = 128
@@ -80,14 +81,14 @@ class JournaledAnvil(Anvil):
     @property
     def is_compact(self) -> bool:
         """Whether the full checkpoint has every saved block."""
-        return not self._journal.exists() or self._journal.stat().st_size == 0
+        return not exists(self._journal) or self._journal.stat().st_size == 0
 
     def start(self) -> None:
         with self._checkpointing:
             self._rewrites += 1
-            is_restored = self._state.exists()
+            is_restored = exists(self._state)
             try:
-                self.recovery = self._recover() if is_restored and self._journal.exists() else None
+                self.recovery = self._recover() if is_restored and exists(self._journal) else None
                 self._journal.unlink(missing_ok=True)
                 super().start()
                 if is_restored:

@@ -109,7 +109,7 @@ class Launcher:
             try:
                 self._server.stdin.write(json.dumps(request).encode() + b"\n")
                 return _Forked(int(self._server.stdout.readline()))
-            except (OSError, ValueError):
+            except OSError, ValueError:
                 self._errors.seek(0)
                 errors = self._errors.read().decode(errors="replace")
                 raise ProcessFailure(

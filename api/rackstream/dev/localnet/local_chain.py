@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import Contract
@@ -29,8 +29,6 @@ _FEES = Fees(max_fee=200 * 10**9, max_priority_fee=10**9)
 
 _POLL_SECONDS = 0.01
 _PATIENCE_SECONDS = 60.0
-
-Answer = TypeVar("Answer")
 
 
 @dataclass
@@ -159,7 +157,7 @@ class LocalChain:
         async with self._saving:
             await self.retry(keep)
 
-    async def retry(self, ask: Callable[[], Awaitable[Answer]]) -> Answer:
+    async def retry[Answer](self, ask: Callable[[], Awaitable[Answer]]) -> Answer:
         """Call `ask`, and repeat it if the node is unavailable or restarts meanwhile."""
         deadline = Deadline(_PATIENCE_SECONDS)
         while True:

@@ -138,7 +138,7 @@ def run_local_stack(options: Options, launcher: Launcher, output: Console) -> No
         try:
             with Supervisor(narrator.say) as supervisor, ExitStack() as ending:
                 _Run(options, saved, supervisor, output, narrator).run(launcher, ending)
-        except (PortTaken, StateRefused):
+        except PortTaken, StateRefused:
             raise
         except ProcessFailure as failure:
             if saved is None:

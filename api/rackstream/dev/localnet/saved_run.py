@@ -28,6 +28,7 @@ from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.errors import RackstreamError
 from rackstream.files.atomic import write_atomically
+from rackstream.files.presence import exists
 from rackstream.kit.processes import ProcessFailure
 from rackstream.types import LOCAL_CHAIN_ID
 
@@ -85,7 +86,7 @@ class SavedRun:
 def load(workspace: Workspace) -> SavedRun | None:
     """Load the run to continue, or return None if there is none. Raises StateRefused."""
     state = workspace.state
-    if not state.exists() or not any(state.iterdir()):
+    if not exists(state) or not any(state.iterdir()):
         return None
     path = state / _FILE
     try:
@@ -106,7 +107,7 @@ def load(workspace: Workspace) -> SavedRun | None:
         raise StateRefused(workspace.output, f"{path} cannot be read: {error}") from error
     if content["contracts"] not in map(_contracts, (newest_name(), *finished())):
         raise StateRefused(workspace.output, "it was made by a version with other contracts")
-    if not (state / "postgres" / "PG_VERSION").exists():
+    if not exists(state / "postgres" / "PG_VERSION"):
         raise StateRefused(workspace.output, f"there is no database in {state / 'postgres'}")
     try:
         newest_block(state / "anvil.json")

@@ -30,6 +30,7 @@ from rackstream.dev.localnet.workspace import Workspace
 from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.errors import RackstreamError
 from rackstream.features.clusters import gpu_manifests
+from rackstream.files.presence import is_dir
 from rackstream.http.limited import LimitedClient
 from rackstream.kit.processes import (
     ProcessFailure,
@@ -158,7 +159,7 @@ def readiness_failures(url: str) -> dict[str, str]:
     try:
         with LimitedClient(trust_env=False, timeout=2) as http:
             return dict(http.get(f"{url}/readyz").json()["failures"])
-    except (httpx.HTTPError, ValueError, KeyError):
+    except httpx.HTTPError, ValueError, KeyError:
         return {"answer": f"{url}/readyz does not answer"}
 
 
@@ -183,7 +184,13 @@ class ServiceProcesses:
         """`database_url` returns the URL of a database by its name. `on_wait` is told, again and
         again, what a start is waiting for."""
         self.reporters = tuple(
-            map(Endpoint, dev_accounts.REPORTERS, dev_accounts.TRANSMITTERS, reporter_ports)
+            map(
+                Endpoint,
+                dev_accounts.REPORTERS,
+                dev_accounts.TRANSMITTERS,
+                reporter_ports,
+                strict=False,
+            )
         )
         self._supervisor = supervisor
         self._launcher = launcher
@@ -303,7 +310,7 @@ class ServiceProcesses:
         if gateway is not None:
             values["GATEWAY_URL"] = gateway.url
         # A run that an earlier release started has no documents.
-        if web.documents.is_dir():
+        if is_dir(web.documents):
             values["DOCUMENTS_DIR"] = str(web.documents)
         return self._service("web", None, values, f"{web.url}/livez")
 

@@ -12,6 +12,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
+from rackstream.files.presence import exists, is_dir
 from rackstream.hosting.postgres import Postgres
 from rackstream.kit.processes import ProcessFailure, signals_deferred
 
@@ -37,7 +38,7 @@ def clear(folder: Path, keep: str = "") -> None:
     for path in folder.iterdir():
         if path.name == keep:
             continue
-        if path.is_dir() and not path.is_symlink():
+        if is_dir(path) and not path.is_symlink():
             shutil.rmtree(path, ignore_errors=True)
         else:
             path.unlink(missing_ok=True)
@@ -75,7 +76,7 @@ def claimed(workspace: Workspace, folder_option: str = "--out") -> Iterator[None
                 f" ({folder_option})"
             ) from None
         leftover = workspace.state / "postgres"
-        if (leftover / "postmaster.pid").exists():
+        if exists(leftover / "postmaster.pid"):
             # An earlier run was killed, and its database server may still be running.
             abandoned = Postgres(leftover)
             with signals_deferred():

@@ -334,7 +334,7 @@ def decode_header(text: str, name: str) -> Mapping[str, Any]:
         raise Oversized(f"characters in {name}", len(text), MAX_HEADER_CHARACTERS)
     try:
         decoded = base64.b64decode(text, validate=True).decode()
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         raise Malformed(name, text, "base64 of UTF-8") from None
     return parse_json(decoded, name)
 
@@ -343,7 +343,7 @@ def parse_json(text: str, name: str) -> Mapping[str, Any]:
     """Parse a JSON object. Raises Malformed or Duplicated."""
     try:
         data = _DECODER.decode(text)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise Malformed(name, text, "JSON") from None
     return parse_object(data, name)
 

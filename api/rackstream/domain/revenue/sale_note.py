@@ -96,5 +96,5 @@ def unpack_note(data: bytes) -> SaleNote | None:
     requests, inputs, outputs = (None if count == _UNKNOWN else count for count in counts)
     try:
         return SaleNote(name.decode(), inputs, outputs, requests=requests)
-    except (UnicodeDecodeError, InvalidInput):
+    except UnicodeDecodeError, InvalidInput:
         return None

@@ -1,18 +1,21 @@
 """secp256k1 signatures of digests, in the form that OpenZeppelin's ECDSA accepts.
 
-They use libsecp256k1 (coincurve): signing takes about 30 µs, recovering the signer 60 µs.
+They use libsecp256k1: signing takes about 30 µs, recovering the signer 60 µs.
 """
 
 from __future__ import annotations
 
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
-from coincurve import PrivateKey, PublicKey
+from btclib_secp256k1 import keys, recovery
 
 from rackstream.domain.signing.codec import to_address
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.errors import BadSignature, KeyRefused
 from rackstream.types import Address, Digest, Signature
+
+if TYPE_CHECKING:
+    from eth_account.messages import SignableMessage
 
 _HALF_ORDER = 0x7FFFFFFFFFFFFFFFFFFFFFFFFFFFFFFF5D576E7357A4501DDFE92F46681B20A0
 _ORDER = 0xFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFEBAAEDCE6AF48A03BBFD25E8CD0364141
@@ -28,8 +31,8 @@ class Signer:
             raise KeyRefused(
                 "the key is not a secp256k1 private key (32 bytes, below the curve's order)"
             )
-        self._key = PrivateKey(key)
-        self.address = _address_of(self._key.public_key)
+        self._key = bytes(key)
+        self.address = _address_of(keys.pubkey_from_prvkey(self._key, compressed=False))
 
     @classmethod
     def from_hex(cls, text: str) -> Signer:
@@ -63,8 +66,12 @@ class Signer:
 
     def sign(self, digest: Digest) -> Signature:
         """Sign a digest; returns r, s and v in 65 bytes. Signing is deterministic (RFC 6979)."""
-        signed = self._key.sign_recoverable(digest, hasher=None)
-        return Signature(signed[:64] + bytes([27 + signed[64]]))
+        signed, parity = recovery.sign(digest, self._key, verify=False)
+        return Signature(signed + bytes([27 + parity]))
+
+    def sign_message(self, message: SignableMessage) -> Signature:
+        """Sign an EIP-191 message. eth_account would do it in Python, and not in constant time."""
+        return self.sign(keccak256(b"\x19" + message.version + message.header + message.body))
 
     def __repr__(self) -> str:
         return f"Signer({self.address})"
@@ -89,11 +96,10 @@ def recover(digest: Digest, signature: bytes) -> Address:
         raise BadSignature(
             "the signature is not canonical ECDSA: it has a high s value, which EIP-2 forbids"
         )
-    recoverable = signature[:64] + bytes([signature[64] - 27])
     try:
-        public_key = PublicKey.from_signature_and_message(recoverable, digest, hasher=None)
-    except ValueError as error:
-        raise BadSignature(f"no account can be recovered from the signature: {error}") from None
+        public_key = recovery.recover(digest, signature[:64], signature[64] - 27, compressed=False)
+    except ValueError:
+        raise BadSignature("no account can be recovered from the signature") from None
     return _address_of(public_key)
 
 
@@ -108,5 +114,5 @@ def require_signer(digest: Digest, signature: bytes, claimed: Address) -> None:
         )
 
 
-def _address_of(public_key: PublicKey) -> Address:
-    return to_address(keccak256(public_key.format(compressed=False)[1:])[12:])
+def _address_of(public_key: bytes) -> Address:
+    return to_address(keccak256(public_key[1:])[12:])

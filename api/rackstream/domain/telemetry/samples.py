@@ -18,10 +18,9 @@ from functools import cached_property, partial
 from itertools import pairwise, starmap
 from operator import itemgetter
 from struct import Struct
-from typing import Annotated, Literal, NamedTuple
+from typing import Annotated, Literal, NamedTuple, TypedDict
 
 from pydantic import ConfigDict, Field, StrictInt, TypeAdapter, ValidationError, with_config
-from typing_extensions import TypedDict
 
 from rackstream.domain.signing.codec import (
     address_bytes,

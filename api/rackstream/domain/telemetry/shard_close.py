@@ -266,7 +266,7 @@ def _measure(
     contracted = np.maximum(in_service, 0).sum(axis=1)
     energy = [(upper << 32) + lower for upper, lower in zip(high, low, strict=True)]
     columns = (contracted.tolist(), available.tolist(), busy.tolist(), billable.tolist(), energy)
-    return list(map(Measured, *columns))[1:-1], available_ms
+    return list(map(Measured, *columns, strict=True))[1:-1], available_ms
 
 
 def _sums(index: NDArray[Any], values: NDArray[Any], size: int) -> _Integers:

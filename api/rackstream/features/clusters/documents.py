@@ -20,6 +20,7 @@ from rackstream.domain.signing.hashing import hash_leaf
 from rackstream.domain.signing.merkle import MerkleTree
 from rackstream.errors import Malformed
 from rackstream.files.config import sha256_of
+from rackstream.files.presence import is_file
 
 MAX_BYTES: Final = 64 * 2**20
 
@@ -88,7 +89,7 @@ def _scan(cluster_id: int, folders: Iterable[Path]) -> list[Document]:
     for path in (path for folder in folders for path in sorted(folder.glob("[!.]*"))):
         with suppress(OSError, Malformed):
             stat = path.stat()
-            if path.is_file() and stat.st_size <= MAX_BYTES:
+            if is_file(path) and stat.st_size <= MAX_BYTES:
                 found.append(
                     Document(cluster_id, path, _digest(path, stat.st_size, stat.st_ctime_ns))
                 )

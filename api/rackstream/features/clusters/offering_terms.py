@@ -550,7 +550,7 @@ def _moment(given: Mapping[str, Any], field: str) -> int:
     value = _value(given, field)
     try:
         return parse_utc(value.isoformat() if isinstance(value, date) else value)
-    except (ValueError, TypeError, AttributeError):
+    except ValueError, TypeError, AttributeError:
         expected = "a UTC date such as 2027-03-31 or 2027-03-31 12:00"
         raise Malformed(field, str(value), expected) from None
 

@@ -60,7 +60,7 @@ class ReporterDuties:
         root = Digest(found.root)
         try:
             transaction = await posted_reports.posting_transaction(platform, root)
-        except (NotFound, HistoryMissing):
+        except NotFound, HistoryMissing:
             return None
         call = posted_reports.decode_call(transaction, root, platform.oracle.address)
         if call is None:

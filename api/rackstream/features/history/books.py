@@ -365,4 +365,6 @@ class BooksReader:
 
 async def _dated(followed: FollowedEvents, block: int) -> list[Dated]:
     events = await followed.until(block)
-    return list(map(Dated, await map_concurrently(followed.time_of, events, _PARALLEL), events))
+    return list(
+        map(Dated, await map_concurrently(followed.time_of, events, _PARALLEL), events, strict=True)
+    )

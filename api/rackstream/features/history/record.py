@@ -186,7 +186,11 @@ class Record:
 
     def gpu_chart(self) -> str:
         bars = map(
-            _gpu_bar, self.labels, (period.gpu_time for period in self.periods), self._incidents
+            _gpu_bar,
+            self.labels,
+            (period.gpu_time for period in self.periods),
+            self._incidents,
+            strict=False,
         )
         return charts.row(list(bars), self._text("Busy, idle and lost GPU time"), self._incidents)
 

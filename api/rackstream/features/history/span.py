@@ -5,15 +5,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from datetime import UTC, datetime
 from enum import StrEnum
-from typing import Final, TypeVar
+from typing import Final
 
 from rackstream.kit.web import filters
 from rackstream.types import DAY_SECONDS
 
 YOUNG_SECONDS: Final = 90 * DAY_SECONDS
 """Charts of anything younger show days instead of months."""
-
-_Entry = TypeVar("_Entry")
 
 
 class Span(StrEnum):
@@ -39,7 +37,7 @@ class Span(StrEnum):
     def unit(self) -> str:
         return {Span.HOURS: "hour", Span.DAYS: "day"}.get(self, "month")
 
-    def select(self, days: Sequence[_Entry], months: Sequence[_Entry]) -> Sequence[_Entry]:
+    def select[Entry](self, days: Sequence[Entry], months: Sequence[Entry]) -> Sequence[Entry]:
         """A year is twelve whole months and the present one."""
         return {Span.DAYS: days, Span.YEAR: months[-13:], Span.ALL: months}[self]
 

@@ -57,7 +57,7 @@ async def _is_windfall(platform: Platform, cluster_id: int, usd6: int, days: ran
     reader = PayerReader(platform, finds_payers=False)
     try:
         payers = await reader.read(await newest_block(platform), cluster_id)
-    except (MissingEvents, EventsUnavailable):
+    except MissingEvents, EventsUnavailable:
         # The payment must stay possible, and its size alone deserves the warning.
         return True
     period = days and range(days.start * DAY_HOURS, days.stop * DAY_HOURS)

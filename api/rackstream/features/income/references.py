@@ -47,7 +47,7 @@ async def guard_against_repeat(
         officers = await PayerReader(platform).officers(ClusterId(cluster_id), block.number)
         payers = officers if payer in officers else {payer}
         payments = await _read(platform, cluster_id, amounts={new.usd6}, payers=payers)
-    except (totals.MissingEvents, EventsUnavailable):
+    except totals.MissingEvents, EventsUnavailable:
         risk = ordinary_risk("the node lacks past events, so this was not checked for a repeat.")
         return replace(plan, terms=[*plan.terms, risk])
     past = PastWires(wire for paid in payments.values() for wire in paid.wires)

@@ -7,7 +7,7 @@ import time
 from collections.abc import Awaitable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
-from typing import Final, TypeVar
+from typing import Final
 
 from rackstream.audit.cross_checks import CrossChecks
 from rackstream.audit.revenue_auditor import (
@@ -56,7 +56,6 @@ _ANCHOR_HOURS: Final = 48
 _KEPT_DAYS: Final = (HISTORY_DAYS, MEMORY_DAYS // 2, MEMORY_DAYS)
 """The lengths of history to choose from. Only a cluster that is paid slowly needs a long one."""
 
-_Read = TypeVar("_Read")
 
 OFFICES: Final = {
     roles.OPERATOR: "operator",
@@ -148,7 +147,7 @@ class PayerReader:
         """Like `read`, but return None if reading is slow and `max_age_seconds` is set."""
         return await self.unless_slow("payers", self.read(reading, cluster_id))
 
-    async def unless_slow(self, part: str, reading: Awaitable[_Read]) -> _Read | None:
+    async def unless_slow[Read](self, part: str, reading: Awaitable[Read]) -> Read | None:
         """Await a reading of past events. A server that caches gives up early, and returns None."""
         return await (in_time(part, reading) if self._max_age_seconds else reading)
 
@@ -209,7 +208,7 @@ class PayerReader:
         declared, grants, issuer = await asyncio.gather(
             history.relations.until(at), history.grants.until(at), self.issuer(cluster_id, at)
         )
-        offices = issuer | {office: [] for office in OFFICES.values()}
+        offices: dict[str, list[Address]] = issuer | {office: [] for office in OFFICES.values()}
         for event in grants:
             holders = offices[OFFICES[event.fields["roleId"] >> 32]]
             holders[:] = [account for account in holders if account != event.fields["account"]]

@@ -15,6 +15,7 @@ from rackstream.features.income.statements.lines import Line, Summary
 from rackstream.features.income.statements.litellm import is_litellm
 from rackstream.features.income.statements.table import MAX_ROWS, TableReader
 from rackstream.features.income.statements.vast import is_vast, read_earnings
+from rackstream.files.presence import is_file
 from rackstream.tables.columns import Column, with_layout
 from rackstream.tables.files import table_lines
 from rackstream.tables.garbage_collection import without_garbage_collection
@@ -42,7 +43,7 @@ def read_statement(
     try:
         start, rest = _opened(path, required_columns(), finding)
     except TableRefused:
-        if not path.is_file():
+        if not is_file(path):
             raise
         start, rest = _opened(path, _lenient_columns(), finding)
     if is_vast(start):

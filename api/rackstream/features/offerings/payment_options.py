@@ -8,12 +8,12 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import click
 
 from rackstream.formatting import price
-from rackstream.kit.cli.options import Function, SixDecimals, again_option
+from rackstream.kit.cli.options import SixDecimals, again_option
 from rackstream.option_names import option
 
 if TYPE_CHECKING:
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from rackstream.kit.cli.run import Run
 
 
-def payment_options(verb: str) -> Callable[[Function], Function]:
+def payment_options[Function: Callable[..., Any]](verb: str) -> Callable[[Function], Function]:
     """Return a decorator that adds `--amount`, `--total` and `--again`. `verb` is for the help."""
     amount = click.option("--amount", type=SixDecimals(), help=f"Dollars to {verb} now.")
     total = click.option(

@@ -121,7 +121,7 @@ async def _require_six_decimals(platform: Platform, coin: Address) -> None:
     subject = f"{option('stablecoin')} {coin}"
     try:
         decimals = await Stablecoin(platform.client, coin).read("decimals")
-    except (ContractReverted, UndecodableAnswer):
+    except ContractReverted, UndecodableAnswer:
         raise DeploymentError(
             f"{subject} is not a token: the call of its decimals() function failed"
         ) from None

@@ -171,7 +171,7 @@ class InvestorBook:
         try:
             facilities = await vehicle.facilities()
             governance = await governance_of(vehicle)
-        except (ContractReverted, UndecodableAnswer):
+        except ContractReverted, UndecodableAnswer:
             return _Contracts()
         return _Contracts(facilities, governance.auction.address if governance else None)
 

@@ -14,6 +14,7 @@ from typing import Final
 
 from rackstream.errors import InvalidInput, Malformed, TableRefused
 from rackstream.features.portfolios.rates import DailyRates
+from rackstream.files.presence import exists
 from rackstream.formatting import UNIT
 from rackstream.option_names import option
 from rackstream.tables.columns import Column
@@ -84,7 +85,7 @@ class RateFiles:
                 "this server has no exchange rates, so it shows amounts only in dollars",
                 value=currency,
             )
-        stats = (path.stat() for path in self._files if path.exists())
+        stats = (path.stat() for path in self._files if exists(path))
         changed = tuple((stat.st_mtime_ns, stat.st_size) for stat in stats)
         return self._read(currency, changed)
 

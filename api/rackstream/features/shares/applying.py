@@ -12,6 +12,7 @@ from rackstream.chain.platform import Platform
 from rackstream.chain.roles import KYC_PROVIDER_ROLE
 from rackstream.chain.signer import AccountSigner, KeySigner
 from rackstream.domain.signing.codec import parse_json, parse_object, to_hex
+from rackstream.domain.signing.signatures import Signer
 from rackstream.errors import ConfigurationError, Conflict, Malformed, PeerUnavailable, reason_of
 from rackstream.features.platform.joining import directory_of
 from rackstream.features.platform.reader import members_of
@@ -56,7 +57,6 @@ async def apply(
 ) -> dict[str, Any]:
     """Send an application. If it is approved at once, wait for its transaction. Returns its `code`,
     `state` and `checkUrl`. Raises Conflict if the service refuses, or PeerUnavailable."""
-    from eth_account import Account
     from eth_account.messages import encode_defunct
 
     if not isinstance(signer, KeySigner):
@@ -90,7 +90,7 @@ async def apply(
         expected = f"{host} wants you to sign in"
         if not text.removeprefix(f"{scheme}://").startswith(expected):
             raise Malformed("the message to sign", text, f"a sign-in for {host}")
-        signature = to_hex(Account.sign_message(encode_defunct(text=text), signer.key).signature)
+        signature = to_hex(Signer(signer.key).sign_message(encode_defunct(text=text)))
         application = await ask("application", nonce=challenge.get("nonce"), signature=signature)
         for _ in range(_POLLS):
             if application.get("state") != "approved":

@@ -75,7 +75,7 @@ async def _is_smart_wallet(client: ChainClient, contract: Address) -> bool:
     # Other wallets check signatures (ERC-1271), and answer a wrong one with a code of four bytes.
     try:
         answer = await client.call(contract, _WRONG_SIGNATURE)
-    except (ContractReverted, NodeRefused):
+    except ContractReverted, NodeRefused:
         return False
     return len(answer) == 32 and not any(answer[4:])
 
@@ -83,5 +83,5 @@ async def _is_smart_wallet(client: ChainClient, contract: Address) -> bool:
 async def _answers(client: ChainClient, contract: Address, view: str) -> bool:
     try:
         return any(await client.call(contract, keccak256(view.encode())[:4]))
-    except (ContractReverted, NodeRefused):
+    except ContractReverted, NodeRefused:
         return False

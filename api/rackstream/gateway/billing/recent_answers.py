@@ -17,12 +17,10 @@ import time
 from collections import OrderedDict
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Mapping
 from dataclasses import dataclass, field
-from typing import Final, TypeVar
+from typing import Final
 
 from rackstream.gateway.errors import RequestKeyReused
 from rackstream.types import Address, Digest
-
-_Key = TypeVar("_Key")
 
 KEPT_SECONDS: Final = 600
 """How long a client can retry a request. OpenAI's clients give up after ten minutes."""
@@ -214,7 +212,7 @@ class RecentAnswers:
             self._bytes -= oldest.size
 
 
-def _note_served(served_at: OrderedDict[_Key, float], key: _Key, now: float) -> None:
+def _note_served[Key](served_at: OrderedDict[Key, float], key: Key, now: float) -> None:
     """Make `key` the newest entry, and drop the expired ones."""
     served_at[key] = now
     served_at.move_to_end(key)

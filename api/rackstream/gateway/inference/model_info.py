@@ -22,7 +22,7 @@ from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
-from typing import Final, TypeAlias
+from typing import Final
 
 from cachetools import FIFOCache
 from pydantic_core import to_json
@@ -63,7 +63,7 @@ _KINDS: Final = {Endpoint.EMBEDDINGS: Kind.EMBEDDING, Endpoint.RERANK: Kind.RERA
 
 _MAX_COUNTS: Final = 4_096
 
-_Key: TypeAlias = tuple[str, str]
+type _Key = tuple[str, str]
 
 
 class ModelInfo:
@@ -103,7 +103,7 @@ class ModelInfo:
             if report is not None and _key(served) not in self._probed:
                 async with asyncio.timeout(_PROBE_SECONDS):
                     await self._probe(served, report)
-        except (UpstreamUnavailable, TimeoutError):
+        except UpstreamUnavailable, TimeoutError:
             return _UNREACHABLE_SECONDS
         is_complete = report is not None and _key(served) in self._probed
         return _REFRESH_SECONDS if is_complete else _RETRY_SECONDS
@@ -261,7 +261,7 @@ class ModelInfo:
         try:
             async with asyncio.timeout(COUNT_SECONDS):
                 return await self._count(report.software, served, request)
-        except (UpstreamUnavailable, TimeoutError):
+        except UpstreamUnavailable, TimeoutError:
             self._uncounted_until[key] = now + _RETRY_SECONDS
             return None
 
@@ -287,7 +287,7 @@ class ModelInfo:
             try:
                 async with asyncio.timeout(_LEARN_SECONDS):
                     weights = await read_weights(ask, served.upstream_model)
-            except (UpstreamUnavailable, TimeoutError):
+            except UpstreamUnavailable, TimeoutError:
                 # The server may restart with other weights.
                 weights = None
                 pause = _RETRY_SECONDS

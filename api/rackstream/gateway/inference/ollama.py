@@ -33,7 +33,7 @@ def count_question(request: InferenceRequest, model: str) -> tuple[str, bytes] |
         return "/api/generate", to_json(question | prompt)
     try:
         messages = [part for message in fields["messages"] for part in _messages(message)]
-    except (ValueError, TypeError, KeyError):
+    except ValueError, TypeError, KeyError:
         return None
     return "/api/chat", to_json(question | {"messages": messages, "tools": fields.get("tools")})
 
@@ -80,7 +80,7 @@ def embeddings(request: InferenceRequest, body: bytes) -> bytes:
         vectors = list(answer["embeddings"])
         if request.fields.get("encoding_format") == "base64":
             vectors = [base64.b64encode(struct.pack(f"<{len(row)}f", *row)) for row in vectors]
-    except (KeyError, TypeError, struct.error):
+    except KeyError, TypeError, struct.error:
         raise UpstreamFault("the model server's answer has no embeddings") from None
     tokens = answer.get("prompt_eval_count")
     data = [{"object": "embedding", "index": i, "embedding": row} for i, row in enumerate(vectors)]

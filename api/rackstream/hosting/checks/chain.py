@@ -20,6 +20,7 @@ from rackstream.features.income.check import describe_check
 from rackstream.features.income.reader import newest_block
 from rackstream.features.income.status import describe_status
 from rackstream.features.notices.reader import NoticeReader
+from rackstream.files.presence import exists
 from rackstream.formatting import coins, percent, utc
 from rackstream.hosting import gas
 from rackstream.hosting.checks.keys import check_replaced_keys, has_replaced_keys
@@ -52,7 +53,7 @@ async def check_chain(config: Config, platform: Platform) -> list[Finding]:
         checks |= {"report": _report, "uptime": _uptime}
         if has_replaced_keys(config):
             checks["keys"] = check_replaced_keys
-        if repairs.repair_path(config).exists():
+        if exists(repairs.repair_path(config)):
             checks["changes"] = _postponed
     checks["gas"] = _gas_account
     findings = []

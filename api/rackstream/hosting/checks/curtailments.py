@@ -27,7 +27,7 @@ async def with_curtailments(
     try:
         curtailments = await read_curtailments(platform, config.gpus.cluster_id)
         epoch = epoch_at(await platform.now())
-    except (RackstreamError, OSError):
+    except RackstreamError, OSError:
         # The findings name that failure already.
         return list(findings)
     return explain(findings, curtailments, epoch)

@@ -14,6 +14,7 @@ from typing import Final
 from rackstream.chain import deployments
 from rackstream.errors import ConfigurationError, InvalidInput, RackstreamError
 from rackstream.files.config import is_damaged_json, read_table
+from rackstream.files.presence import exists, is_file
 from rackstream.hosting.checks.machine import BACKUP_FILE
 from rackstream.hosting.gas import REFILLS_FILE
 from rackstream.hosting.keystores import NEXT, OWNERS_PASSWORD, damaged_key_files, write_private
@@ -49,7 +50,7 @@ def check_damage(config_path: Path) -> Iterator[Finding]:
     for file, remedy in _remedies(config_path):
         if not closed.isdisjoint([file, *file.parents]):
             continue
-        if file.exists():
+        if exists(file):
             yield bad("files", f"{file} is damaged", remedy)
         else:
             yield noted("files", f"{file} is missing: {remedy}")
@@ -98,13 +99,13 @@ def _remedies(config_path: Path) -> Iterator[tuple[Path, str]]:
             name = file.stem.removesuffix(NEXT).replace("session", "api")
             anew = f"move its files out of keys/, and run `rackstream key replace {name}`"
             yield file, f"{restore(file)}. If no backup has the key, {anew}"
-        elif file.exists() or file.name != OWNERS_PASSWORD:
+        elif exists(file) or file.name != OWNERS_PASSWORD:
             yield file, restore(file)
     files = [*(folder / deployments.DIRECTORY).glob("*.json"), folder / "var" / REFILLS_FILE]
     with suppress(InvalidInput, KeyError, TypeError):
         manifest = folder / read_table(config_path)["cluster"]["gpuManifest"]
         files.append(manifest)
-        if not manifest.exists():
+        if not exists(manifest):
             yield manifest, restore(manifest)
     for file in filter(is_damaged_json, files):
         yield file, f"correct it, or {restore(file)}"
@@ -153,7 +154,7 @@ def _older_backups(folder: Path) -> dict[str, Path] | None:
 def _noted_backup(folder: Path, note: str) -> Path | None:
     with suppress(OSError, ValueError):
         _, path = (folder / "var" / note).read_text(encoding="utf-8").split(" ", 1)
-        return Path(path) if Path(path).is_file() else None
+        return Path(path) if is_file(Path(path)) else None
     return None
 
 

@@ -11,6 +11,7 @@ from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
 from rackstream.errors import RackstreamError
 from rackstream.features.clusters import gpu_manifests
 from rackstream.features.clusters.gpu_differences import agents_of
+from rackstream.files.presence import exists
 from rackstream.formatting import utc
 from rackstream.hosting import successors
 from rackstream.hosting.config import Config
@@ -49,7 +50,7 @@ async def _old_issuer(config: Config, platform: Platform) -> list[Finding]:
         found = [bad("keys", text, _APPLY)]
     newest, _ = await platform.registry.spec_at(cluster_id, UINT32_MAX)
     repair = repairs.repair_path(config)
-    wanted = gpu_manifests.read(repair, cluster_id) if repair.exists() else config.gpus
+    wanted = gpu_manifests.read(repair, cluster_id) if exists(repair) else config.gpus
     if newest.gpu_set_root not in (wanted.root, config.gpus.root):
         text = f"the registered GPUs differ from {config.manifest.name}: a repair may be undone"
         found.append(bad("keys", text, _APPLY))
@@ -58,7 +59,7 @@ async def _old_issuer(config: Config, platform: Platform) -> list[Finding]:
 
 def _replaced_agents(config: Config) -> set[Address]:
     keystores = list((config.keys / REPLACED).glob("agent*.json"))
-    if keystore_of(config.keys, f"agent{NEXT}").exists():
+    if exists(keystore_of(config.keys, f"agent{NEXT}")):
         keystores.append(keystore_of(config.keys, "agent"))
     return {address for address in map(find_address, keystores) if address}
 
@@ -106,7 +107,7 @@ async def _revocation(config: Config, platform: Platform, name: str) -> Finding 
     key = find_address(keystore_of(config.keys, name))
     if key is None:
         return None
-    if keystore_of(config.keys, name + NEXT).exists():
+    if exists(keystore_of(config.keys, name + NEXT)):
         return noted(
             name, "still signs with its replaced key. `serve` switches once the new one counts"
         )

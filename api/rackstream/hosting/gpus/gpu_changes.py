@@ -21,6 +21,7 @@ from rackstream.errors import ConfigurationError, Conflict, Duplicated, NotFound
 from rackstream.features.clusters import gpu_manifests
 from rackstream.features.clusters.gpu_differences import agents_of
 from rackstream.files.config import read_table, read_text
+from rackstream.files.presence import exists
 from rackstream.formatting import counted
 from rackstream.hosting import hardware, programs
 from rackstream.hosting.config import Config
@@ -264,7 +265,7 @@ def _require_usable(config: Config, gpus: GpuSet) -> None:
     if not gpus:
         raise Conflict("this would remove all GPUs, and a cluster needs at least one")
     keystore = newest_of(config.keys, "agent")
-    if "agent" in config.services and keystore.exists():
+    if "agent" in config.services and exists(keystore):
         agent = address_in(keystore)
         if config.gpus.agent_gpus(agent) and not gpus.agent_gpus(agent):
             raise Conflict(

@@ -25,6 +25,7 @@ from rackstream.features.clusters.gpu_differences import agents_of, describe_dif
 from rackstream.features.offerings.contract import offered_by
 from rackstream.features.offerings.reader.pending_calls import PendingCallReader
 from rackstream.files.ownership import make_folder
+from rackstream.files.presence import exists
 from rackstream.hosting import programs
 from rackstream.hosting.config import Config, read
 from rackstream.hosting.gpus.old_issuer import find_old_issuer
@@ -59,7 +60,7 @@ def keep(config: Config, gpus: GpuSet) -> None:
     """Keep a copy of a list."""
     make_folder(config.data, 0o700)
     make_folder(config.replaced_manifests)
-    if not (path := _copy_path(config, gpus.root)).exists():
+    if not exists(path := _copy_path(config, gpus.root)):
         gpu_manifests.write(path, gpus)
 
 
@@ -86,7 +87,7 @@ def find_here(config: Config, root: bytes) -> GpuSet | None:
     # `apply` may have changed the file since `config` was read.
     for path in (config.manifest, _copy_path(config, root)):
         with suppress(InvalidInput):
-            gpus = gpu_manifests.read(path, config.gpus.cluster_id) if path.exists() else None
+            gpus = gpu_manifests.read(path, config.gpus.cluster_id) if exists(path) else None
             if gpus and gpus.root == root:
                 return gpus
     return None
@@ -141,7 +142,7 @@ async def catch_up(run: Run, config: Config, *, keeps_file: bool = False) -> Con
 async def catch_up_node(platform: Platform, config: Config, say: Callable[[str], None]) -> None:
     """Give a node's restored file the GPUs that are registered for the node now. The operator may
     get the file again later, and it must not bring replaced GPUs back."""
-    if not (marker := config.data / RESTORED_FILE).exists():
+    if not exists(marker := config.data / RESTORED_FILE):
         return
     registered = await find_registered(platform, config, UINT32_MAX)
     marker.unlink()
@@ -180,11 +181,11 @@ async def _intended_epoch(platform: Platform, cluster_id: ClusterId) -> int:
 async def _is_behind(platform: Platform, config: Config, registered_root: bytes) -> bool:
     if not any(registered_root):
         return False
-    if (config.data / RESTORED_FILE).exists():
+    if exists(config.data / RESTORED_FILE):
         return True
     if await find_old_issuer(platform, config):
         # The unknown list may be a thief's.
         return False
-    return not _copy_path(config, registered_root).exists() and await spec_changes.was_registered(
+    return not exists(_copy_path(config, registered_root)) and await spec_changes.was_registered(
         platform, config.gpus
     )

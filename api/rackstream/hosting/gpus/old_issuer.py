@@ -18,6 +18,7 @@ from rackstream.errors import RackstreamError
 from rackstream.features.clusters.reader.registry import find_vehicle
 from rackstream.features.platform.reader import members_of
 from rackstream.files.ownership import make_file, make_folder
+from rackstream.files.presence import exists
 from rackstream.formatting import coins
 from rackstream.hosting import gas
 from rackstream.hosting.config import Config
@@ -43,7 +44,7 @@ def remember_owner(config: Config) -> None:
 def former_owners(config: Config) -> dict[Address, AccountSigner]:
     """Return the replaced owners for which this machine can sign."""
     path = config.data / FORMER_OWNERS_FILE
-    aliases = path.read_text(encoding="utf-8").splitlines() if path.exists() else []
+    aliases = path.read_text(encoding="utf-8").splitlines() if exists(path) else []
     aliases += map(str, (config.keys / REPLACED).glob("owner*.json"))
     found = {}
     for alias in aliases:

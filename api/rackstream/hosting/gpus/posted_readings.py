@@ -11,6 +11,7 @@ from typing import Final, NamedTuple
 from rackstream.agent.gpu_list import listed_in
 from rackstream.agent.sources.coverage import LATE_MS
 from rackstream.errors import OutOfRange
+from rackstream.files.presence import exists
 from rackstream.hosting.config import Config
 from rackstream.hosting.hardware import Hardware
 from rackstream.hosting.keystores import write_private
@@ -47,7 +48,7 @@ def declared_gpus(given: str, registered: Rating | None) -> Hardware:
 
 def ensure_token(folder: Path) -> None:
     """Write the token, unless an earlier run has. The folder of keys must exist."""
-    if not (folder / _TOKEN_FILE).exists():
+    if not exists(folder / _TOKEN_FILE):
         write_private(folder / _TOKEN_FILE, secrets.token_hex(32) + "\n")
 
 

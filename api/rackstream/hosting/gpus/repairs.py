@@ -19,6 +19,7 @@ from rackstream.domain.terms import ordinary_risk
 from rackstream.features.clusters import gpu_manifests, plans, spec_changes
 from rackstream.features.clusters.gpu_differences import agents_of, describe_difference
 from rackstream.features.clusters.reader.registry import find_vehicle
+from rackstream.files.presence import exists
 from rackstream.formatting import utc
 from rackstream.hosting.config import Config
 from rackstream.hosting.gpus import gpu_lists
@@ -184,7 +185,7 @@ async def _find_repair(
     is_repair = len(earlier) <= len(in_force) if may_shrink else len(earlier) == len(in_force)
     if not is_repair:
         path = repair_path(config)
-        last_repair = gpu_manifests.read(path, wanted.cluster_id) if path.exists() else in_force
+        last_repair = gpu_manifests.read(path, wanted.cluster_id) if exists(path) else in_force
     repair = repair_part(
         in_force, wanted, earlier=earlier, last_repair=last_repair, may_shrink=may_shrink
     )

@@ -88,7 +88,7 @@ def _ask(node: str, method: str, *parameters: object) -> object:
     try:
         with LimitedClient(trust_env=False) as http:
             return http.post(node, json=request).json()["result"]
-    except (httpx.HTTPError, httpx.InvalidURL, ValueError, KeyError, TypeError):
+    except httpx.HTTPError, httpx.InvalidURL, ValueError, KeyError, TypeError:
         return None
 
 

@@ -27,5 +27,5 @@ class AdmissionsClient(AsyncLimitedClient):
         try:
             answer = await self.forward(request, "status", json.dumps({"code": code}).encode())
             return bool(answer.json().get("wallet") == wallet)
-        except (httpx.HTTPError, ValueError):
+        except httpx.HTTPError, ValueError:
             return False

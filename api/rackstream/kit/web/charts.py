@@ -290,7 +290,7 @@ def performance(
                 f' width="{max(during[-1] - during[0], 1):.1f}"/>'
             )
     for name, side in ("gained", max), ("lost-value", min):
-        outline = corners(map(side, totals, invested)) + corners(invested)[::-1]
+        outline = corners(map(side, totals, invested, strict=False)) + corners(invested)[::-1]
         shapes += f'<polygon class="{name}" points="{" ".join(outline)}"/>'
     for name, amounts in ("invested", invested), ("total", totals):
         shapes += f'<polyline class="line {name}" points="{" ".join(corners(amounts))}"/>'

@@ -12,7 +12,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
 from hashlib import sha256
-from typing import Final, Generic, NamedTuple, Protocol, TypeVar
+from typing import Final, NamedTuple, Protocol
 
 import structlog
 from fastapi.responses import StreamingResponse
@@ -45,18 +45,12 @@ class FollowedState(NamedTuple):
         return sha256(repr(self.news).encode()).hexdigest()[:16]
 
 
-_Reading = TypeVar("_Reading", bound=AtBlock)
-
-
-_Reading_co = TypeVar("_Reading_co", bound=AtBlock, covariant=True)
-
-
-class BlockSource(Protocol[_Reading_co]):
-    async def latest(self) -> _Reading_co:
+class BlockSource[Reading: AtBlock](Protocol):
+    async def latest(self) -> Reading:
         """Return a reading of the newest final block. It is reused until there is a newer block."""
 
 
-class EventStreams(Generic[_Reading]):
+class EventStreams[Reading: AtBlock]:
     """Serves up to `limit` streams of server-sent events, polling for new final blocks.
 
     The streams end when `stopping` is set, and clients then reconnect by themselves.
@@ -64,7 +58,7 @@ class EventStreams(Generic[_Reading]):
 
     def __init__(
         self,
-        reader: BlockSource[_Reading],
+        reader: BlockSource[Reading],
         stopping: asyncio.Event,
         *,
         limit: int,
@@ -78,7 +72,7 @@ class EventStreams(Generic[_Reading]):
         self._stopping = stopping
 
     async def follow(
-        self, read: Callable[[_Reading], Awaitable[FollowedState]], last_event_id: str
+        self, read: Callable[[Reading], Awaitable[FollowedState]], last_event_id: str
     ) -> StreamingResponse:
         """Stream the states that `read` returns. Raises Busy if there are too many streams, and the
         errors of the first `read`."""
@@ -104,8 +98,8 @@ class EventStreams(Generic[_Reading]):
 
     async def _events(
         self,
-        read: Callable[[_Reading], Awaitable[FollowedState]],
-        reading: _Reading,
+        read: Callable[[Reading], Awaitable[FollowedState]],
+        reading: Reading,
         state: FollowedState,
         known: str,
     ) -> AsyncIterator[str]:

@@ -6,7 +6,7 @@ import json
 from collections.abc import Callable, Mapping
 from functools import cached_property
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from fastapi import APIRouter, Response
 from fastapi.responses import HTMLResponse
@@ -21,8 +21,6 @@ ROWS: Final = 50
 
 FIRST_ROWS: Final = 3
 """The rows of a list beside a ticket, until the reader asks for all of them."""
-
-_Endpoint = TypeVar("_Endpoint", bound=Callable[..., Any])
 
 
 class Routes:
@@ -49,22 +47,24 @@ class Routes:
         """The example responses, recorded on a local chain, by route path."""
         return dict(json.loads((self.folder / "examples.json").read_bytes()))
 
-    def page(self, path: str) -> Callable[[_Endpoint], _Endpoint]:
+    def page[Endpoint: Callable[..., Any]](self, path: str) -> Callable[[Endpoint], Endpoint]:
         """Declare a page, whose handler returns `Site.page`."""
         return self.pages.api_route(path, methods=["GET", "HEAD"])
 
-    def wallet(self, path: str) -> Callable[[_Endpoint], _Endpoint]:
+    def wallet[Endpoint: Callable[..., Any]](self, path: str) -> Callable[[Endpoint], Endpoint]:
         """Declare a route below `/portfolio/{address}` that answers the pages' scripts."""
         return self.wallets.get(path)
 
-    def order(self, path: str, title: str) -> Callable[[_Endpoint], _Endpoint]:
+    def order[Endpoint: Callable[..., Any]](
+        self, path: str, title: str
+    ) -> Callable[[Endpoint], Endpoint]:
         """Declare a wallet route that returns a transaction to sign. Its review has this `title`,
         unless the plan has a more exact one."""
         return self.wallets.get(path, summary=title)
 
-    def api(
+    def api[Endpoint: Callable[..., Any]](
         self, path: str, summary: str, *errors: int, tag: str = "", reads_chain: bool = True
-    ) -> Callable[[_Endpoint], _Endpoint]:
+    ) -> Callable[[Endpoint], Endpoint]:
         """Declare a REST route. Its handler returns a JSON model, which its return type names.
 
         `errors` are the route's own HTTP error statuses, for the API's documentation. 422 and 503
@@ -76,14 +76,16 @@ class Routes:
             **problems(*errors, 422, *([502] if reads_chain else []), 503),
         }
 
-        def add(endpoint: _Endpoint) -> _Endpoint:
+        def add(endpoint: Endpoint) -> Endpoint:
             self.rest.head(path, include_in_schema=False)(endpoint)
             get = self.rest.get(path, summary=summary, tags=[tag or self._tag], responses=responses)
             return get(endpoint)
 
         return add
 
-    def events(self, path: str, summary: str, *errors: int) -> Callable[[_Endpoint], _Endpoint]:
+    def events[Endpoint: Callable[..., Any]](
+        self, path: str, summary: str, *errors: int
+    ) -> Callable[[Endpoint], Endpoint]:
         """Declare the route `X/events`, which streams the data of route `X` as server-sent
         events."""
         data = json.dumps(self.examples[path.removesuffix("/events")], separators=(",", ":"))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from http import HTTPStatus
 from pathlib import Path
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 from fastapi import Request
 from fastapi.responses import HTMLResponse
@@ -21,8 +21,6 @@ from rackstream.kit.caches import missing_parts
 from rackstream.kit.web import charts
 from rackstream.kit.web.filters import FILTERS
 from rackstream.types import Address
-
-_Reader = TypeVar("_Reader")
 
 
 class AtBlock(Protocol):
@@ -81,11 +79,11 @@ class Site:
         self._templates.filters.update({**FILTERS, **filters})
         self._templates.globals.update(constants, charts=charts)
 
-    def get(self, kind: type[_Reader]) -> _Reader:
-        reader: _Reader = self._readers[kind]
+    def get[Reader](self, kind: type[Reader]) -> Reader:
+        reader: Reader = self._readers[kind]
         return reader
 
-    def find(self, kind: type[_Reader]) -> _Reader | None:
+    def find[Reader](self, kind: type[Reader]) -> Reader | None:
         """Return an optional reader, such as the index; None if it is not configured."""
         return self._readers.get(kind)
 

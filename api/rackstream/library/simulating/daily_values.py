@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from fractions import Fraction
 from functools import partial
-from typing import Final, NamedTuple, TypedDict, TypeGuard, TypeVar
+from typing import Final, NamedTuple, TypedDict, TypeGuard
 
 from rackstream.chain.views import ClusterSpec
 from rackstream.domain.revenue.outlook.assumptions import MAX_RENT_USD6
@@ -20,8 +20,6 @@ from rackstream.library import values
 from rackstream.library.values import Amount
 from rackstream.option_names import option, uses_keywords
 from rackstream.types import DAY_SECONDS
-
-_Value = TypeVar("_Value")
 
 Daily = Amount | Collection[Amount] | Mapping[str, Amount | Collection[Amount]]
 """One value, or a list with a value for each day. A dictionary has either for each cluster.
@@ -86,7 +84,7 @@ class DailyValues:
         """Return each day's metrics: for each hour if any list is hourly, and otherwise once."""
         per_day = 24 if 24 * days in map(self._length, _METRICS) else 1
 
-        def column(convert: Callable[[str, object], _Value], name: str) -> list[_Value]:
+        def column[Value](convert: Callable[[str, object], Value], name: str) -> list[Value]:
             converted = _each_day(convert, name, self.given[name], days)
             return [value for value in converted for _ in range(per_day * days // len(converted))]
 
@@ -164,9 +162,9 @@ def needs_one_column(name: str) -> InvalidInput:
     )
 
 
-def _each_day(
-    convert: Callable[[str, object], _Value], name: str, given: object, days: int
-) -> list[_Value]:
+def _each_day[Value](
+    convert: Callable[[str, object], Value], name: str, given: object, days: int
+) -> list[Value]:
     """Convert one value for each day. An hourly list of a metric keeps its 24 values per day."""
     if callable(given):
         example = f"[f(day) for day in range({days})]"

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import Final, TypeVar
+from typing import Final
 
 from cachetools import FIFOCache
 
@@ -26,8 +26,6 @@ _HAND_OVER_SECONDS: Final = 3 * EPOCH_SECONDS
 
 _SIMULATION_POLL_SECONDS: Final = 0.15
 _MAX_SIMULATION_POLLS: Final = 10
-
-_Value = TypeVar("_Value")
 
 
 @dataclass(frozen=True, slots=True)
@@ -144,7 +142,9 @@ class ChainWatch:
             ("cluster", cluster_id), lambda: self.registry.cluster(cluster_id)
         )
 
-    async def once_per_block(self, key: object, read: Callable[[], Awaitable[_Value]]) -> _Value:
+    async def once_per_block[Value](
+        self, key: object, read: Callable[[], Awaitable[Value]]
+    ) -> Value:
         """Return the result of `read`, which is cached under `key` until the next block."""
         cache = self._block_cache
         if key not in cache:

@@ -17,7 +17,7 @@ import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import Final, NamedTuple, Protocol, TypeVar, TypeVarTuple
+from typing import Final, NamedTuple, Protocol
 
 from rackstream.audit.chips.history import ChipHistory
 from rackstream.clock import Clock
@@ -55,16 +55,13 @@ _PARALLEL: Final = 4
 # Agents get this much time per GPU of the cluster to send their proofs, up to half an hour.
 _SPREAD_MS_PER_GPU: Final = 2
 
-_Arguments = TypeVarTuple("_Arguments")
-_Result = TypeVar("_Result")
-
 
 class Runner(Protocol):
     """Runs a pure function in a thread, or in a process if the GPU count `gpus` is large."""
 
-    async def run(
-        self, gpus: int, function: Callable[[*_Arguments], _Result], *arguments: *_Arguments
-    ) -> _Result: ...
+    async def run[Result, *Arguments](
+        self, gpus: int, function: Callable[[*Arguments], Result], *arguments: *Arguments
+    ) -> Result: ...
 
 
 class Need(NamedTuple):

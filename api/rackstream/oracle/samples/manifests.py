@@ -16,7 +16,7 @@ from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Sequence, Sized
 from contextlib import suppress
 from dataclasses import replace
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 import structlog
 
@@ -48,7 +48,6 @@ _log = structlog.get_logger(__name__)
 MAX_IN_SETS: Final = 250_000
 _MAX_IN_ROSTERS: Final = 2_500_000
 
-_Gpus = TypeVar("_Gpus", bound=Sized)
 
 MAX_MANIFEST_BYTES: Final = 64 * 1024 * 1024
 """The maximum size in bytes of a manifest sent in one request, enough for about 220,000 GPUs."""
@@ -58,17 +57,15 @@ LOST_AFTER_SECONDS: Final = 7 * DAY_SECONDS
 _ASK_AGAIN_SECONDS: Final = 600
 
 
-class _Cache(Generic[_Gpus]):
+class _Cache[Gpus: Sized]:
     """Caches the GPUs of recently used manifests. Concurrent requests load a manifest only once."""
 
     def __init__(self, max_gpus: int) -> None:
         self._max_gpus = max_gpus
-        self._known: OrderedDict[tuple[ClusterId, Digest], _Gpus] = OrderedDict()
+        self._known: OrderedDict[tuple[ClusterId, Digest], Gpus] = OrderedDict()
         self._loading = asyncio.Lock()
 
-    async def get(
-        self, key: tuple[ClusterId, Digest], load: Callable[[], Awaitable[_Gpus]]
-    ) -> _Gpus:
+    async def get(self, key: tuple[ClusterId, Digest], load: Callable[[], Awaitable[Gpus]]) -> Gpus:
         if key not in self._known:
             async with self._loading:
                 if key not in self._known:
@@ -76,7 +73,7 @@ class _Cache(Generic[_Gpus]):
         self._known.move_to_end(key)
         return self._known[key]
 
-    def put(self, key: tuple[ClusterId, Digest], gpus: _Gpus) -> None:
+    def put(self, key: tuple[ClusterId, Digest], gpus: Gpus) -> None:
         self._known[key] = gpus
         while len(self._known) > 2 and sum(map(len, self._known.values())) > self._max_gpus:
             self._known.popitem(last=False)

@@ -14,7 +14,7 @@ import signal
 import threading
 from collections.abc import Callable
 from concurrent.futures import BrokenExecutor, Executor, ThreadPoolExecutor
-from typing import Final, TypeVar, TypeVarTuple
+from typing import Final
 
 from rackstream.errors import Unavailable
 
@@ -27,9 +27,6 @@ PROCESSES: Final = min(os.cpu_count() or 1, 8)
 # One core is left to the event loop and the database. More threads would wait for each other.
 _THREADS: Final = max(min(PROCESSES - 1, 3), 1)
 
-_Arguments = TypeVarTuple("_Arguments")
-_Result = TypeVar("_Result")
-
 
 class Workers:
     """Runs CPU-heavy functions in threads or processes. Processes start only when first needed."""
@@ -38,15 +35,15 @@ class Workers:
         self._pool: Executor | None = None
         self._threads = ThreadPoolExecutor(_THREADS, "arrays", initializer=_keep_freed_memory)
 
-    async def run_on_arrays(
-        self, function: Callable[[*_Arguments], _Result], *arguments: *_Arguments
-    ) -> _Result:
+    async def run_on_arrays[Result, *Arguments](
+        self, function: Callable[[*Arguments], Result], *arguments: *Arguments
+    ) -> Result:
         """Run a pure numpy function in a thread. Avoid Python loops in it: they hold the GIL."""
         return await asyncio.get_running_loop().run_in_executor(self._threads, function, *arguments)
 
-    async def run(
-        self, gpus: int, function: Callable[[*_Arguments], _Result], *arguments: *_Arguments
-    ) -> _Result:
+    async def run[Result, *Arguments](
+        self, gpus: int, function: Callable[[*Arguments], Result], *arguments: *Arguments
+    ) -> Result:
         """Run a pure function off the event loop: in a thread, or in a process if `gpus` is large.
 
         Raises Unavailable if a process was killed; the next call starts new ones.

@@ -16,6 +16,7 @@ from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import ContractRecord
 from rackstream.domain.signing.codec import parse_json
 from rackstream.errors import Malformed, PortTaken, RackstreamError, StoreUnavailable
+from rackstream.files.presence import exists, is_dir
 from rackstream.service.lifecycle import identity_of
 from rackstream.service.preflight import chain
 from rackstream.service.preflight.findings import Finding, bad, good, noted
@@ -31,7 +32,7 @@ async def running_account(http: httpx.AsyncClient, url: str, service: str) -> Ad
     """Ask the service at `url` for its account address. Returns None if it does not answer."""
     try:
         answer = parse_json((await http.get(f"{url}/readyz")).content, "answer")
-    except (httpx.HTTPError, httpx.InvalidURL, Malformed):
+    except httpx.HTTPError, httpx.InvalidURL, Malformed:
         return None
     account = answer.get(service) if isinstance(answer, Mapping) else None
     return Address(account) if isinstance(account, str) else None
@@ -120,8 +121,8 @@ async def balance(
 
 def _own_server(folder: Path, prefix: str) -> Finding:
     """Check that PostgreSQL can be started in this folder."""
-    nearest = next(path for path in (folder, *folder.absolute().parents) if path.exists())
-    if not nearest.is_dir() or not os.access(nearest, os.W_OK | os.X_OK):
+    nearest = next(path for path in (folder, *folder.absolute().parents) if exists(path))
+    if not is_dir(nearest) or not os.access(nearest, os.W_OK | os.X_OK):
         return bad(
             "database",
             f"PostgreSQL cannot be started in {folder}, because {nearest} is not writable;"

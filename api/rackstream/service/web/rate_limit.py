@@ -148,7 +148,7 @@ def _counted_ip(host: str) -> str:
         address = ipaddress.ip_address(host)
     except ValueError:
         return str(host)
-    if address.version == 6:
+    if isinstance(address, ipaddress.IPv6Address):
         if address.ipv4_mapped is not None:
             # The form of an IPv4 address on a dual-stack socket.
             return str(address.ipv4_mapped)

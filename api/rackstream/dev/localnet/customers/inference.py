@@ -116,7 +116,7 @@ class InferenceCustomers:
         self._sessions = dev_accounts.session_keys(len(dev_accounts.DEPOSITORS))
         self._exact = ExactAuth(dev_accounts.PAYER_BY_REQUEST.signer, self.chain.now)
         self._buying = [
-            *map(self._voucher_client, dev_accounts.DEPOSITORS, self._sessions),
+            *map(self._voucher_client, dev_accounts.DEPOSITORS, self._sessions, strict=True),
             AsyncLimitedClient(auth=self._exact, base_url=self.url, transport=FastTransport()),
         ]
         self._reading = AsyncLimitedClient(base_url=self.url, transport=FastTransport())

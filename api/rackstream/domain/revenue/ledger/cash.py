@@ -7,17 +7,14 @@ from collections import Counter
 from collections.abc import Iterable
 from fractions import Fraction
 from itertools import accumulate, pairwise
-from typing import TypeVar
 
 from rackstream.domain.revenue.ledger import thresholds as limits
 from rackstream.types import DAY_HOURS
 
-_Key = TypeVar("_Key")
 
-
-def totals(amounts: Iterable[tuple[_Key, int]]) -> Counter[_Key]:
+def totals[Key](amounts: Iterable[tuple[Key, int]]) -> Counter[Key]:
     """Sum the amounts that have the same key."""
-    sums: Counter[_Key] = Counter()
+    sums: Counter[Key] = Counter()
     for key, usd6 in amounts:
         sums[key] += usd6
     return sums

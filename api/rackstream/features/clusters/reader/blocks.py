@@ -14,7 +14,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Coroutine, Iterable, Sequence
 from dataclasses import dataclass, field, replace
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from rackstream.chain.abi import contract_abi
 from rackstream.chain.client import depth_of
@@ -59,8 +59,6 @@ _PARALLEL_CALLS: Final = 256
 
 HeldClusters = Callable[[Address, Block], Awaitable[Collection[ClusterId] | None]]
 """A function that lists the clusters whose shares an address has ever held. None means unknown."""
-
-_Result = TypeVar("_Result")
 
 
 @dataclass(frozen=True, slots=True)
@@ -411,7 +409,7 @@ class _Contracts:
         return known
 
 
-async def _within_time(reading: Coroutine[Any, Any, _Result]) -> _Result:
+async def _within_time[Result](reading: Coroutine[Any, Any, Result]) -> Result:
     """Await the reading. Raises ChainTimeout after MAX_SECONDS."""
     try:
         async with asyncio.timeout(MAX_SECONDS):

@@ -59,7 +59,7 @@ async def vehicle_at(platform: Platform, issuer: Address) -> Contract | None:
     vehicle = platform.contract("Vehicle", issuer)
     try:
         return vehicle if await vehicle.read("OFFERING") == offering.address else None
-    except (ContractReverted, UndecodableAnswer):
+    except ContractReverted, UndecodableAnswer:
         # The issuer is another kind of contract, such as a Safe.
         return None
 

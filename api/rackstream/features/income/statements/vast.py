@@ -67,7 +67,7 @@ def _sums(text: Iterable[str]) -> tuple[dict[int, int], dict[int, int]]:
         document, _ = json.JSONDecoder(parse_float=Decimal).raw_decode(whole, whole.index("{"))
         by_day = _earnings(document["per_day"], "day")
         by_machine = _earnings(document["per_machine"], "machine_id")
-    except (ValueError, ArithmeticError, LookupError, TypeError, RecursionError):
+    except ValueError, ArithmeticError, LookupError, TypeError, RecursionError:
         raise TableRefused(
             f"the Vast.ai earnings file is damaged: save the output of {_COMMAND} again"
         ) from None

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
@@ -13,7 +13,6 @@ from rackstream.kit.cli.nouns import Noun
 from rackstream.kit.cli.options import (
     DOCUMENT_HELP,
     ID,
-    Function,
     Reference,
     SixDecimals,
     UtcTime,
@@ -108,7 +107,7 @@ async def list_calls(run: Run, cluster_id: int) -> None:
     )
 
 
-def request_options(function: Function) -> Function:
+def request_options[Function: Callable[..., Any]](function: Function) -> Function:
     """Add a click option for each kind of change that a party can request."""
     changes: tuple[tuple[str, click.ParamType, str], ...] = (
         ("--sponsor", Wallet(), "Name another sponsor."),

@@ -9,7 +9,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Mapping, Sequence
 from copy import copy
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from rackstream.domain.revenue.balance_sheet import BalanceSheet
 from rackstream.domain.telemetry.epochs import epoch_at
@@ -23,8 +23,6 @@ from rackstream.features.portfolios.returns.investment import Investment, Invest
 from rackstream.types import DAY_SECONDS
 
 _MAX_POINTS: Final = 53
-
-_State = TypeVar("_State")
 
 
 class Point(NamedTuple):
@@ -120,7 +118,7 @@ def _unspent_usd6(account: AccountReading, investment: Investment, time: int) ->
     return max(paid_usd6 - allotted_lot(account, investment.cluster_id).usd6, 0)
 
 
-def _latest(by_day: Mapping[int, _State], time: int) -> _State | None:
+def _latest[State](by_day: Mapping[int, State], time: int) -> State | None:
     days = list(by_day)
     count = bisect_right(days, time // DAY_SECONDS)
     return by_day[days[count - 1]] if count else None

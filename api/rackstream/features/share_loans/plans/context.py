@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, replace
 from functools import wraps
-from typing import Any, Concatenate, ParamSpec
+from typing import Any, Concatenate
 
 from rackstream.chain.contracts import ClusterShare
 from rackstream.chain.explain import explain
@@ -26,8 +26,6 @@ from rackstream.features.trades.messages import BLOCKED
 from rackstream.features.trades.plans.checks import money_obstacle
 from rackstream.formatting import price
 from rackstream.types import Address, ClusterId
-
-_Parameters = ParamSpec("_Parameters")
 
 
 @dataclass(frozen=True)
@@ -184,14 +182,14 @@ class ShareLoanContext:
         return None
 
 
-def unrepeated(
-    planner: Callable[Concatenate[ShareLoanContext, _Parameters], Awaitable[Plan]],
-) -> Callable[Concatenate[ShareLoanContext, _Parameters], Awaitable[Plan]]:
+def unrepeated[**Parameters](
+    planner: Callable[Concatenate[ShareLoanContext, Parameters], Awaitable[Plan]],
+) -> Callable[Concatenate[ShareLoanContext, Parameters], Awaitable[Plan]]:
     """Like `chain.plan.unrepeated`. A context is a snapshot, so the second plan gets a new one."""
 
     @wraps(planner)
     async def plan_once(
-        context: ShareLoanContext, /, *values: _Parameters.args, **named: _Parameters.kwargs
+        context: ShareLoanContext, /, *values: Parameters.args, **named: Parameters.kwargs
     ) -> Plan:
         async def replan() -> Plan:
             fresh = await ShareLoanContext.open(context.platform, context.account)

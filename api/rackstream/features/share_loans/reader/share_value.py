@@ -78,7 +78,7 @@ class ShareValueReader:
             year_usd6 = await self._payers.unless_slow(
                 "cover", self._yearly_income_down(block, cluster_id)
             )
-        except (ChainError, Unavailable):
+        except ChainError, Unavailable:
             return None
         return None if year_usd6 is None else max(book.usd6, year_usd6)
 

@@ -117,7 +117,7 @@ def _ask(
         with LimitedClient(max_bytes=BULK_MAX_BYTES, timeout=60) as http:
             answer = http.request(method, url, json=body, headers=headers)
         content = answer.json()
-    except (httpx.HTTPError, httpx.InvalidURL, ValueError):
+    except httpx.HTTPError, httpx.InvalidURL, ValueError:
         raise click.ClickException(
             f"no admission service answers at {service}: start it, or give its URL with --service"
         ) from None

@@ -6,7 +6,7 @@ import asyncio
 import re
 from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress
-from typing import Final, Protocol, TypeVar
+from typing import Final, Protocol
 
 from rackstream.chain.contracts import (
     ClusterShare,
@@ -149,10 +149,9 @@ class _Identified(Protocol):
     def id(self) -> bytes: ...
 
 
-_Offer = TypeVar("_Offer", bound=_Identified)
-
-
-def find_offer(text: str, offers: Iterable[_Offer], refusal: type[Conflict]) -> _Offer:
+def find_offer[Offer: _Identified](
+    text: str, offers: Iterable[Offer], refusal: type[Conflict]
+) -> Offer:
     """Find the offer whose id starts with `text`. Raises `refusal` unless exactly one matches."""
     digits = _OFFER_ID.fullmatch(text.strip().lower())
     if digits is None:

@@ -60,7 +60,7 @@ def parse_image(part: Mapping[str, Any], place: str) -> Image:
         raise Malformed(place, encoded[:40], "an image in valid base64") from None
     try:
         subtype, width, height = _header(data)
-    except (ValueError, struct.error):
+    except ValueError, struct.error:
         raise Malformed(place, encoded[:40], "a JPEG, PNG, GIF or WebP image") from None
     if not width or not height:
         raise Malformed(place, f"{width} × {height}", "an image of at least 1 × 1 pixels")
@@ -97,9 +97,11 @@ def _inline_data(part: Mapping[str, Any], place: str) -> str:
 def _header(data: bytes) -> tuple[str, int, int]:
     """Return a file's media subtype, width and height. Raises ValueError or struct.error."""
     if data.startswith(b"\x89PNG\r\n\x1a\n") and data[12:16] == b"IHDR":
-        return "png", *struct.unpack_from(">II", data, 16)
+        width, height = struct.unpack_from(">II", data, 16)
+        return "png", width, height
     if data.startswith((b"GIF87a", b"GIF89a")):
-        return "gif", *struct.unpack_from("<HH", data, 6)
+        width, height = struct.unpack_from("<HH", data, 6)
+        return "gif", width, height
     if data.startswith(b"\xff\xd8"):
         return "jpeg", *_jpeg_size(data)
     if data.startswith(b"RIFF") and data[8:12] == b"WEBP":
