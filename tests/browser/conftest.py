@@ -30,6 +30,7 @@ from playwright.async_api import (
 from rackstream.chain.batches import BatchingClient
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.views import IncomeKind
+from rackstream.kit.web.admissions import AdmissionsClient
 from rackstream.web.app import create_app
 from tests.support.clock import ManualClock
 from tests.support.contracts.scenario import SHARE, USD, Scenario
@@ -163,6 +164,8 @@ async def server(
     ) as server:
         yield server
     await client.close()
+    if admissions := app.state.site.find(AdmissionsClient):
+        await admissions.aclose()
 
 
 @pytest_asyncio.fixture(loop_scope="module")

@@ -11,7 +11,11 @@ IS_ROOT = os.geteuid() == 0
 NOBODY = 65_534
 AS_USER = {"user": NOBODY, "group": NOBODY, "extra_groups": []} if IS_ROOT else {}
 
-PYTHONS = (sys.executable, f"/usr/bin/python{sysconfig.get_python_version()}")
+PYTHONS = (
+    sys.executable,
+    os.path.realpath(sys.executable),
+    f"/usr/bin/python{sysconfig.get_python_version()}",
+)
 
 
 def find_python():

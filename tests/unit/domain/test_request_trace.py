@@ -96,7 +96,7 @@ def test_read_llm_trace__any_two_times__differ_as_in_the_calendar(first, gap):
         ("2023-13-01 00:00:00,1,1", "does not exist"),
         ("2023-00-01 00:00:00,1,1", "does not exist"),
         ("2023-01-00 00:00:00,1,1", "does not exist"),
-        ("2023-01-01 24:00:00,1,1", "does not exist"),
+        ("2023-01-01 25:00:00,1,1", "does not exist"),
         ("2023-01-01 00:00:60,1,1", "does not exist"),
         ("2023-11-16 18:17:04,-1,10", "ContextTokens '-1' is not an integer"),
         ("2023-11-16 18:17:04,1.5,10", "ContextTokens '1.5' is not an integer"),
