@@ -71,7 +71,8 @@ class Release:
 
     def console(self, url: str, code: str, **variables: str) -> None:
         network = f"ethereum:local:{url}"
-        self.run(self.python, "-m", "ape", "console", "--network", network, "-c", code, **variables)
+        ape = str(Path(self.python).with_name("ape"))
+        self.run(ape, "console", "--network", network, "-c", code, **variables)
 
     def prompt_seconds(self, url: str, name: str) -> float:
         """Return the CPU seconds until the console knows `name`. Its exit does not count."""

@@ -23,7 +23,9 @@ def two_portfolios(portfolio: Callable[[str], object], proxy_url: str) -> None:
     """Read a portfolio before and after a payment. Another process pays, without the proxy."""
     readings = []
     for _ in range(2):
-        payment = f"income pay 1 --dollars 100 --ref {time.time_ns()} --again"
+        # An equal amount would need --again, which earlier releases lack.
+        dollars = f"99.{time.time_ns() // 1_000 % 10**6:06}"
+        payment = f"income pay 1 --dollars {dollars} --ref {time.time_ns()}"
         for line in ("dev mint --to TEST::0 --dollars 100", payment):
             command = [sys.executable, "-m", "rackstream", *line.split(), "--yes"]
             subprocess.run(command, check=True)

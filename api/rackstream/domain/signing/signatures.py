@@ -1,6 +1,6 @@
 """secp256k1 signatures of digests, in the form that OpenZeppelin's ECDSA accepts.
 
-They use libsecp256k1: signing takes about 30 µs, recovering the signer 60 µs.
+They use libsecp256k1: signing takes about 30 µs, recovering the signer 50 µs.
 """
 
 from __future__ import annotations
