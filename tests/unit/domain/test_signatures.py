@@ -34,7 +34,8 @@ def test_sign__any_key_and_digest__equals_eth_keys(key, digest):
 
 
 def test_sign_message__text__equals_eth_account():
-    key, message = b"\x01" * 32, encode_defunct(text="Zoë signs in")
+    key = b"\x01" * 32
+    message = encode_defunct(text="Zoë signs in")
     assert Signer(key).sign_message(message) == Account.sign_message(message, key).signature
 
 
