@@ -13,6 +13,7 @@ from threading import Thread
 from urllib.parse import urlsplit
 
 import httpx
+import psutil
 import pytest
 import requests
 import uvloop
@@ -128,6 +129,14 @@ def network(request, tmp_path, monkeypatch):
         server.server_close()
 
 
+async def until_disconnected():
+    """TLS needs the loop to close a connection. Otherwise the socket would outlive the test."""
+    proxy = ("127.0.0.1", urlsplit(os.environ["https_proxy"]).port)
+    async with asyncio.timeout(60):
+        while any(each.raddr == proxy for each in psutil.Process().net_connections()):  # noqa: ASYNC110
+            await asyncio.sleep(0.01)
+
+
 async def status_of(url):
     pool = http_pool.ConnectionPool(http_pool.Origin(url, 30), 1)
     try:
@@ -135,6 +144,7 @@ async def status_of(url):
             return response.status
     finally:
         await pool.close()
+        await until_disconnected()
 
 
 @pytest.mark.parametrize("run", [asyncio.run, uvloop.run])
@@ -165,6 +175,7 @@ async def test_connect__proxy__is_a_tunnel_with_and_without_tls(network, scheme)
     with closing(await connected) as writer:
         writer.write(b"GET /link HTTP/1.0\r\n\r\n")
         assert b" 200 " in await reader.readline()
+    await until_disconnected()
 
     assert proxy.requests == [(server.host, PROXY_LOGIN)]
     assert server.requests == [("/link", None)]
