@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Final
 
-VERSION: Final = "0.15.0"
+VERSION: Final = "0.16.0"
 
 _ARCHIVED_COMMIT: Final = "$Format:%ct %H$"
 """The commit's time and hash, which `git archive` fills in. See `.gitattributes`."""

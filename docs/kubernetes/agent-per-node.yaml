@@ -50,7 +50,7 @@ spec:
         fsGroup: 10001
       initContainers:
         - name: own-data  # Kubernetes creates the node's folder for root
-          image: registry.example/rackstream:0.15.0  # <-
+          image: registry.example/rackstream:0.16.0  # <-
           command: ["chown", "-R", "10001:10001", "/data"]
           securityContext:
             runAsNonRoot: false
@@ -66,7 +66,7 @@ spec:
           effect: NoSchedule
       containers:
         - name: agent
-          image: registry.example/rackstream:0.15.0  # <- built from the Containerfile
+          image: registry.example/rackstream:0.16.0  # <- built from the Containerfile
           args: ["agent"]
           envFrom:
             - configMapRef:

@@ -65,7 +65,7 @@ spec:
         fsGroup: 10001
       containers:
         - name: agent
-          image: registry.example/rackstream:0.15.0  # <- built from the Containerfile
+          image: registry.example/rackstream:0.16.0  # <- built from the Containerfile
           args: ["agent"]
           envFrom:
             - configMapRef:

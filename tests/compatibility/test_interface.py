@@ -10,43 +10,7 @@ from tests.compatibility.interface import INTERFACES, broken, released
 from tests.compatibility.manual import shown
 from tests.compatibility.stored import ROOT
 
-BREAKS = {
-    "scripts": {
-        "deploy: --release ": "`deploy --release`",
-        "deploy: --dispute-window is 3600 ": "`--dispute-window 3600`",
-    },
-    "verbs": {
-        "loan refinance: --grace-days is 60 ": "`--grace-days 60`",
-        "offering refund: --pay-lost-wallet ": "`offering refund --pay-lost-wallet`",
-        "platform deploy: --release ": "`deploy --release`",
-        "platform deploy: --dispute-window is 3600 ": "`--dispute-window 3600`",
-    },
-    "library": {
-        "deploy: dispute_window is 3600 ": "`dispute_window=3600`",
-        "deploy: takes release$": "`release=`",
-        "has yield_bps$": "`yield_bps`",
-        "outlook: takes file$": "`platform.outlook(file=)`",
-        "Position: has (known_)?gain_usd6$": "`current_gain_usd6`",
-        "refinance: grace_days is 60 ": "`grace_days=60`",
-    },
-    "console": {
-        "outlook: takes file$": "`platform.outlook(file=)`",
-        "refinance: grace_days is 60 ": "`grace_days=60`",
-    },
-    "json_keys": {
-        r"cluster (list|view) --json: has (yieldBps|incomeUsd6|seconds|supply|until)$": (
-            "`yieldBps`"
-        ),
-        "portfolio view --json: has dailyUsd6$": "`dailyUsd6`",
-    },
-    "rest": {
-        r"\.yieldBps$": "`yieldBps`",
-        r"/positions.*\.(gain|knownGain)Usd6$": "`knownGainUsd6`",
-        r"/valuation.*\.dailyUsd6$": "`dailyUsd6`",
-    },
-    "environment": {r"LOCK_ABOVE_USD6 is 0 by default": "LOCK_ABOVE_USD6=0"},
-    "contracts": {r"IdentityRegistry.*blockWallet": "`blockWallet`"},
-}
+BREAKS = {}
 """For each interface: patterns of what `broken` reports, with words of their upgrade steps."""
 
 
