@@ -9,7 +9,7 @@ import {IWaterfall, OperatorAccount} from "./interfaces/IWaterfall.sol";
 import {WaterfallCosts} from "./WaterfallCosts.sol";
 
 /// @notice The Waterfall's part that divides the operating cost among a cluster's operators, each for its own hours.
-/// @dev Only ended terms have a stored account. Those in office have the rest of the cluster's totals.
+/// @dev Only ended terms have a stored account. The operator in office has the rest of the cluster's totals.
 abstract contract WaterfallOperators is WaterfallCosts {
     /// @notice How long a former operator's pay is kept for it alone, in seconds. If its key is lost, the pay waits as
     ///         long.
@@ -74,7 +74,7 @@ abstract contract WaterfallOperators is WaterfallCosts {
         return _accounts(clusterId, _operatorTerms(clusterId), assignedUsd6);
     }
 
-    /// @dev The terms' accounts once the operators' total is `assignedUsd6`. The last account, of those in office, has
+    /// @dev The terms' accounts once the operators' total is `assignedUsd6`. The last account, of the one in office, has
     ///      whatever the others have not.
     function _accounts(ClusterId clusterId, OperatorTerm[] memory terms, uint256 assignedUsd6)
         private
@@ -91,7 +91,7 @@ abstract contract WaterfallOperators is WaterfallCosts {
         rest.assignedUsd6 = rest.assignedUsd6 + assignedUsd6 - assignedBefore;
         if (terms.length == 0) return accounts;
         // While nobody is in office, the running hours have no claimant, and must not come before arrears.
-        uint256 firstUsd6 = REGISTRY.hasOperator(clusterId) ? rest.dueUsd6 : rest.paidUsd6;
+        uint256 firstUsd6 = REGISTRY.operatorOf(clusterId) == address(0) ? rest.paidUsd6 : rest.dueUsd6;
         for (uint256 i; i < terms.length && rest.assignedUsd6 > firstUsd6; ++i) {
             OperatorAccount memory account = accounts[i];
             uint256 more = Math.min(rest.assignedUsd6 - firstUsd6, account.dueUsd6 - account.assignedUsd6);

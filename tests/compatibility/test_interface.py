@@ -10,7 +10,12 @@ from tests.compatibility.interface import INTERFACES, broken, released
 from tests.compatibility.manual import shown
 from tests.compatibility.stored import ROOT
 
-BREAKS = {}
+BREAKS = {
+    "contracts": {
+        r"ClusterShare: function fund\(uint256\)": "`fund(amount, days)`",
+        r"Waterfall: function (release|instalments)\(": "`Waterfall.release`",
+    },
+}
 """For each interface: patterns of what `broken` reports, with words of their upgrade steps."""
 
 

@@ -1,4 +1,4 @@
-"""New business on the stored chain of an older platform gets contract release 0.8.0, and works."""
+"""New business on an older platform's stored chain gets its last compatible release, and works."""
 
 import json
 from contextlib import closing
@@ -7,10 +7,10 @@ import pytest
 
 import rackstream
 from rackstream.chain.abi import contract_abi
-from rackstream.chain.contract_releases import is_before_0_9, load
+from rackstream.chain.contract_releases import LAST_COMPATIBLE, load
 from tests.compatibility.stored import REPORTERS, Stored, address
 
-PLATFORMS = {"0.3.0": "3cf61a4", "0.6.0": "3eec50b", "0.8.0": "03e6335"}
+PLATFORMS = {"0.3.0": "3cf61a4", "0.6.0": "3eec50b", "0.8.0": "03e6335", "0.9.0": "23f3f0e"}
 """The stored platform of each contract release. 0.3.0 has the core of 0.2.0."""
 
 HOLDER, BUYER, LENDER = "TEST::16", "TEST::17", "TEST::18"
@@ -83,9 +83,9 @@ def test_offering__on_an_older_platform__lives_until_a_forced_sale(stored, platf
     holder, buyer, lender = map(platform.as_account, (HOLDER, BUYER, LENDER))
     vehicle = platform.contract("ClusterRegistry").functions.issuerOf(cluster_id).call()
     code = platform.web3.eth.get_code(vehicle)
-    assert code[-METADATA_BYTES:] in load("0.8.0").contracts["Vehicle"].creation_code
     recorded = json.loads((stored.deployments / "31337.json").read_text())["contracts"]
-    assert all(is_before_0_9(entry.get("release")) for entry in recorded.values())
+    (release,) = {LAST_COMPATIBLE[entry.get("release")] for entry in recorded.values()}
+    assert code[-METADATA_BYTES:] in load(release).contracts["Vehicle"].creation_code
 
     # The markets, prepayments and claims.
     holder.sell(cluster_id, 100, price=100).send()
@@ -109,10 +109,14 @@ def test_offering__on_an_older_platform__lives_until_a_forced_sale(stored, platf
     holder.execute_proposal(cluster_id, proposal).send()
     assert platform.proposals(cluster_id)[0].state == "executed"
 
-    # Without income the loan defaults. These contracts need no last call.
+    # Without income the loan defaults.
     platform.advance(days=150)
     lender.enforce(cluster_id, 150_000).send()
     platform.advance(days=31)
+    if release == "0.9.0":
+        # The last call.
+        lender.close_auction(cluster_id).send()
+        platform.advance(days=1, hours=1)
     lender.close_auction(cluster_id).send()
     assert platform.auction(cluster_id).stage == "sold"
     assert claimed_usd6(stored, lender) > 100_000 * USD

@@ -1,6 +1,5 @@
 """An owner's first four months, from January on. Her customer pays each month's rent on the 3rd."""
 
-import time
 from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
 from fractions import Fraction
@@ -109,7 +108,7 @@ def test_trader__buys_and_sells_at_the_shown_value__gets_the_income_of_her_days(
     assert gain == pytest.approx((31 * DAILY_INCOME - depreciation) * 100 / SHARES, rel=0.02)
 
 
-def test_statement__with_instalments__agrees_with_the_portfolio(platform, months):
+def test_statement__invoices_stream__agrees_with_the_portfolio(platform, months):
     trader = platform.accounts[1]
 
     assert platform.statement(owner=trader).earned.usd6 / USD == pytest.approx(
@@ -126,10 +125,9 @@ def dated_events(platform, event):
 
 
 def streamed_between(fundings, start, end):
-    """Each funding streams evenly for a day, and on to the next multiple of four hours."""
     total = Fraction()
     for funded_at, funding in fundings:
-        ends_at = -(-(funded_at + DAY) // (DAY // 6)) * (DAY // 6)
+        ends_at = funding.endsAt
         seconds = max(min(end, ends_at) - max(start, funded_at), 0)
         total += Fraction(funding.amountUsd6 * seconds, ends_at - funded_at)
     return total / USD
@@ -174,24 +172,3 @@ def test_statement__invoices_and_mid_month_trades__each_month_equals_an_exact_mo
         assert {name: Fraction(row[name]) for name in model} == pytest.approx(model, abs=3 / USD)
         part = (row["average_shares"] or 0) / SHARES
         assert abs(row["streamed_usd"] * Decimal(part) - row["earned_usd"]) < Decimal("0.0001")
-
-
-def test_advance__three_days__releases_each_days_instalment(platform, months):
-    before = platform.cluster("MINE")
-
-    platform.advance(days=3)
-
-    streamed_usd6 = platform.cluster("MINE").streamed_usd6 - before.streamed_usd6
-    assert streamed_usd6 == pytest.approx(3 * before.streaming.per_day_usd6, rel=0.02)
-
-
-def test_local__the_node_moves_the_clock__releases_by_itself(platform, months):
-    held_usd6 = platform.contract("Waterfall").functions.instalments(1).call
-
-    before = held_usd6()
-    platform.web3.provider.make_request("evm_increaseTime", [DAY])
-
-    deadline = time.monotonic() + 120
-    while held_usd6() == before and time.monotonic() < deadline:
-        time.sleep(0.2)
-    assert held_usd6()[0] == before[0] - before[1]

@@ -14,8 +14,8 @@ HOUR = 3_600
 PERIODS = 36
 LOAN = PRICE // 4
 
-LIMITS = {"distribute_with_2_loans": 190_000}
-"""What the operations may cost at most."""
+LIMITS = {"distribute_with_2_loans": 215_000}
+"""What the operations may cost at most. This distribution stores a new end in a new slot."""
 
 
 def measure(scenario: Scenario, actors: Actors, start: int) -> dict[str, int]:

@@ -27,14 +27,14 @@ INCOME = 1_234_567_890
 NOBODY = "0x" + "00" * 20
 
 LIMITS = {
-    "transfer": 70_000,
+    "transfer": 60_000,
     "transfer_limited": 70_000,
     # 130,000 is aimed at: the sender's record and the share's limits are two cold reads more.
     "transfer_delegated": 131_000,
-    "claim": 62_000,
+    "claim": 60_000,
     "fund": 70_000,
-    "transfer_at_1000_holders": 70_000,
-    "claim_at_1000_holders": 62_000,
+    "transfer_at_1000_holders": 60_000,
+    "claim_at_1000_holders": 60_000,
 }
 """What the operations may cost at most."""
 
@@ -94,7 +94,7 @@ def measure(scenario: Scenario, actors: Actors, start: int) -> dict[str, int]:
 
 
 def _of_an_invoice(trading: Trading, actors: Actors) -> dict[str, int]:
-    """A month's invoice, a day's release, and a holder's calls while instalments are held."""
+    """A month's invoice, and a holder's calls while it streams."""
     at = int(chain.blocks.head.timestamp)
     waterfall, share = trading.waterfall, trading.share
     invoice = (trading.cluster_id, 31 * INCOME, 0, REF, 31)
@@ -109,11 +109,10 @@ def _of_an_invoice(trading: Trading, actors: Actors) -> dict[str, int]:
     customer, holder, other = trading.customer, actors.holder, actors.other_holder
     gas["invoice_first"] = used(HOUR, waterfall.receiveIncomeOver, *invoice, sender=customer)
     gas["invoice"] = used(2 * HOUR, waterfall.receiveIncomeOver, *invoice, sender=customer)
-    used(MINUTE, share.claim, sender=holder)
+    used(2 * DAY, share.claim, sender=holder)
     used(MINUTE, share.claim, sender=other)
-    gas["release_instalment"] = used(DAY, waterfall.release, trading.cluster_id, sender=customer)
-    gas["transfer_in_instalments"] = used(MINUTE, share.transfer, other, AMOUNT, sender=holder)
-    gas["claim_in_instalments"] = used(MINUTE, share.claim, sender=holder)
+    gas["transfer_in_an_invoice"] = used(10 * DAY, share.transfer, other, AMOUNT, sender=holder)
+    gas["claim_in_an_invoice"] = used(MINUTE, share.claim, sender=holder)
     return gas
 
 
@@ -150,8 +149,11 @@ def _of_a_day(trading: Trading, actors: Actors) -> dict[str, int]:
     used(delegate(share, NOBODY, sender=other))
     for operation, wait in (("a_boundary", 4 * HOUR), ("silence", 10 * DAY)):
         after(wait)
+        # Each is the first call after the wait, which writes a checkpoint.
+        with chain.isolate():
+            gas[f"claim_after_{operation}"] = used(share.claim(sender=holder))
+        after(0)
         gas[f"transfer_after_{operation}"] = used(share.transfer(other, AMOUNT, sender=holder))
-        gas[f"claim_after_{operation}"] = used(share.claim(sender=holder))
     return gas
 
 
@@ -219,7 +221,7 @@ def _once(scenario: Scenario, actors: Actors, start: int) -> dict[str, int]:
     scenario.system.stablecoin.approve(share, UINT256_MAX, sender=actors.customer)
     for hours, name in ((1, "fund_first"), (2, "fund")):
         chain.pending_timestamp = start + hours * HOUR
-        gas[name] = int(share.fund(INCOME, sender=actors.customer).gas_used)
+        gas[name] = int(share.fund(INCOME, 1, sender=actors.customer).gas_used)
     return gas
 
 

@@ -100,8 +100,8 @@ def test_ledger__ten_holders_and_a_thousand__cost_the_same(gas, operation):
 
 
 @pytest.mark.parametrize("operation", ["transfer", "claim"])
-def test_ledger__while_instalments_are_held__costs_no_more(gas, operation):
-    assert gas[f"{operation}_in_instalments"] <= gas[operation]
+def test_ledger__while_an_invoice_streams__costs_no_more(gas, operation):
+    assert gas[f"{operation}_in_an_invoice"] <= gas[operation]
 
 
 def _differences(written: dict[str, int], measured: dict[str, int]) -> str:

@@ -13,14 +13,16 @@ from fractions import Fraction
 
 STREAM_SECONDS = 86_400
 BOUNDARY_SECONDS = 14_400
+LONGEST_SECONDS = 93 * STREAM_SECONDS
 
 Earner = str | tuple[str, str]
 """A holder, or the (owner, payee) of income that is assigned."""
 
 
-def end_of_funding(start: int) -> int:
-    """A day after `start`, rounded up to the grid of four hours."""
-    return -(-(start + STREAM_SECONDS) // BOUNDARY_SECONDS) * BOUNDARY_SECONDS
+def end_of_funding(start: int, days: int = 1) -> int:
+    """So many days after `start`, rounded up: one to four hours, and more to midnight."""
+    grid = BOUNDARY_SECONDS if days == 1 else STREAM_SECONDS
+    return -(-(start + days * STREAM_SECONDS) // grid) * grid
 
 
 @dataclass
@@ -65,10 +67,10 @@ class StreamModel:
             self.waited += to - self.now
         self.now = to
 
-    def fund(self, amount: int) -> None:
+    def fund(self, amount: int, days: int = 1) -> None:
         self.funded += amount
         clock = self.clock
-        self._fundings.append(Funding(amount, clock, end_of_funding(clock), clock))
+        self._fundings.append(Funding(amount, clock, end_of_funding(clock, days), clock))
 
     def issue(self, to: str, amount: int) -> None:
         self._settle()

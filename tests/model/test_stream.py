@@ -15,7 +15,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from tests.model.share import ALL, ShareModel
-from tests.model.stream import BOUNDARY_SECONDS, STREAM_SECONDS, Earner
+from tests.model.stream import BOUNDARY_SECONDS, LONGEST_SECONDS, STREAM_SECONDS, Earner
 from tests.support.chain.node import Call, Node, copy_of_chain
 from tests.support.contracts.enforcement import let_take
 from tests.support.contracts.income import deploy_open_share
@@ -109,9 +109,9 @@ class Run:
         call = Call(self.stage.share, function, arguments)
         return self.node.send(self.model.now, sender, call)
 
-    def fund(self, amount: int) -> None:
-        assert self.act(self.stage.waterfall, "fund", amount)
-        self.model.fund(amount)
+    def fund(self, amount: int, days: int = 1) -> None:
+        assert self.act(self.stage.waterfall, "fund", amount, days)
+        self.model.fund(amount, days)
 
     def issue(self, to: str, amount: int) -> None:
         assert self.act(self.stage.issuer, "issue", [to], [amount])
@@ -282,6 +282,7 @@ def _waits() -> st.SearchStrategy[int | str]:
         st.integers(1, 60),
         st.integers(1, BOUNDARY_SECONDS),
         st.integers(1, 2 * STREAM_SECONDS),
+        st.integers(1, LONGEST_SECONDS),
         st.integers(1, 5 * YEAR_SECONDS),
         st.sampled_from(["boundary - 1", "boundary", "boundary + 1"]),
     )
@@ -300,7 +301,7 @@ _FROZEN = st.one_of(st.just(ALL), _PARTS)
 
 _OPERATIONS = st.one_of(
     st.tuples(st.just("fund"), _AMOUNTS),
-    st.tuples(st.just("fund"), _AMOUNTS),
+    st.tuples(st.just("fund"), _AMOUNTS, st.integers(2, 92)),
     st.tuples(st.just("transfer"), _WHO, _WHO, _PARTS),
     st.tuples(st.just("transfer"), _WHO, _WHO, _PARTS),
     st.tuples(st.just("claim"), _WHO),
@@ -342,7 +343,7 @@ def _do(run: Run, operation: tuple[Any, ...]) -> None:
     if kind == "check":
         run.check()
     elif kind == "fund" and model.supply and model.funded + arguments[0] <= 10**18:
-        run.fund(arguments[0])
+        run.fund(*arguments)
     elif kind == "transfer":
         sender = holders[arguments[0]]
         to = holders[arguments[1]]
@@ -431,7 +432,7 @@ def test_stream__any_operations_in_any_order__as_in_rational_numbers(stage, step
             _wait(run, wait)
             _do(run, operation)
         run.check()
-        run.wait(2 * STREAM_SECONDS)
+        run.wait(LONGEST_SECONDS)
         run.check()
 
 
@@ -448,7 +449,7 @@ def test_stream__a_long_life_with_pledges_and_orders__as_in_rational_numbers(sta
             _do(run, _random_operation(random))
             if act % 20 == 0:
                 run.check()
-        run.wait(2 * STREAM_SECONDS)
+        run.wait(LONGEST_SECONDS)
         run.check()
         assert not run.spare, "nobody was lost"
 
@@ -463,7 +464,8 @@ def _random_operation(random: Random) -> tuple[Any, ...]:
     payee = random.randrange(3)
     seconds = random.choice((None, *(2**n for n in range(9, 21))))
     operations: list[tuple[int, tuple[Any, ...]]] = [
-        (12, ("fund", random.randrange(1, 10**12))),
+        (6, ("fund", random.randrange(1, 10**12))),
+        (6, ("fund", random.randrange(1, 10**12), random.randrange(2, 93))),
         (6, ("transfer", who, other, part / 4)),
         (4, ("claim", who)),
         (1, ("burn", who, part / 8)),
@@ -496,7 +498,7 @@ def test_stream__ten_years_and_a_busy_day__less_than_a_unit_a_holder_left(stage)
         _five_years(run, random)
         _busy_day(run, random)
         _five_years(run, random)
-        run.wait(2 * STREAM_SECONDS)
+        run.wait(LONGEST_SECONDS)
         for holder in stage.holders[:3]:
             run.wait(1)
             run.claim(holder)
@@ -510,7 +512,7 @@ def _five_years(run: Run, random: Random) -> None:
     """A funding every two weeks, a trade after some of them."""
     for _ in range(5 * 26):
         run.wait(14 * DAY - random.randrange(3_600))
-        run.fund(random.randrange(1, 10**11))
+        run.fund(random.randrange(1, 10**11), random.choice((1, 7, 31, 92)))
         if random.random() < 0.3:
             run.wait(random.randrange(1, DAY))
             _trade(run, random)

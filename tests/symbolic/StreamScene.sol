@@ -4,23 +4,26 @@ pragma solidity 0.8.37;
 import {OpenStream} from "./OpenStream.sol";
 import {both, prover} from "./Theorems.sol";
 
-/// @notice A stream in every state that README.md's invariant allows, with up to seven rates live.
+/// @notice A stream in every state that README.md's invariant allows, with up to four rates live.
 /// @dev What a theorem itself reckons is unchecked: the invariant keeps it far from 2^256.
 abstract contract StreamScene {
     uint256 internal constant BOUNDARY = 4 hours;
     uint256 internal constant STREAM = 1 days;
     uint256 internal constant MAX_FUNDED = 1e18;
     uint256 internal constant MIN_SUPPLY = 1e6;
-    uint256 internal constant LIVE = 7;
+    uint256 internal constant LIVE = 4;
+    uint256 internal constant BOUNDARIES_PER_DAY = STREAM / BOUNDARY;
+    uint16 private constant CLOSED = 0x8000;
 
     /// @param supply Share units.
-    /// @param rates Those that end at the seven boundaries after the checkpoint.
+    /// @param rates Those that end at the scene's ends, in their order.
     /// @param from The checkpoint, in stream time.
     /// @param clockOffset Seconds that stream time is behind Unix time.
     /// @param index Income of one share unit.
     /// @param remainder Streamed, and not in the index.
     /// @param fundingRemainder Funded, and in no rate.
     /// @param fundedUsd6 All that was ever paid in.
+    /// @param isClosed Whether the books are closed.
     struct Scene {
         uint64 supply;
         uint96[LIVE] rates;
@@ -30,6 +33,7 @@ abstract contract StreamScene {
         uint64 remainder;
         uint24 fundingRemainder;
         uint64 fundedUsd6;
+        bool isClosed;
     }
 
     /// @dev Wrong.sol puts another one in its place.
@@ -37,39 +41,52 @@ abstract contract StreamScene {
         return new OpenStream();
     }
 
-    /// @dev The last boundary before a scene. Those after it lie in the ring from its first place on, a word's lower
-    ///      half; or, round, across the ring's end, from an upper half on.
-    function _lastBoundary(bool round) internal pure returns (uint256) {
-        return round ? 125_006 : 124_999;
+    /// @dev The last boundary before a scene: a midnight, which is even; or the odd one before the next midnight.
+    function _lastBoundary(bool isOdd) internal pure returns (uint256) {
+        return isOdd ? 125_003 : 124_998;
     }
 
-    function _ends(uint256 last) internal pure returns (uint256[] memory ends) {
-        ends = new uint256[](LIVE);
-        for (uint256 i; i < LIVE; ++i) {
-            ends[i] = last + 1 + i;
+    /// @dev The next two boundaries, and the midnights after 10 and 40 days; without the first `skipped`.
+    function _ends(uint256 last, uint256 skipped) internal pure returns (uint256[] memory ends) {
+        uint256[LIVE] memory all = [last + 1, last + 2, _midnight(last, 10), _midnight(last, 40)];
+        ends = new uint256[](LIVE - skipped);
+        for (uint256 i; i < ends.length; ++i) {
+            ends[i] = all[skipped + i];
         }
+    }
+
+    /// @dev The boundary that is so many days after the midnight before `last`.
+    function _midnight(uint256 last, uint256 dayCount) internal pure returns (uint256) {
+        return (last / BOUNDARIES_PER_DAY + dayCount) * BOUNDARIES_PER_DAY;
     }
 
     /// @dev Bound the scene by the invariant, and bring the stream there.
     function _open(OpenStream stream, Scene calldata scene, uint256 last, uint256[] memory ends) internal {
         prover.assume(scene.from / BOUNDARY == last);
-        OpenStream.State memory state = _state(scene, ends);
+        OpenStream.State memory state = _state(scene, last, ends);
         prover.assume(scene.fundedUsd6 <= MAX_FUNDED);
+        for (uint256 i; i < ends.length; ++i) {
+            prover.assume(scene.rates[i] != 0);
+        }
         prover.assume(_fastest(state) <= _allFunded(state));
         prover.assume(_everything(state) <= _allFunded(state) << 20);
         stream.place(state);
     }
 
-    function _state(Scene calldata scene, uint256[] memory ends)
+    function _state(Scene calldata scene, uint256 last, uint256[] memory ends)
         internal
         pure
         returns (OpenStream.State memory state)
     {
         state.ends = ends;
-        state.rates = new uint256[](LIVE);
-        for (uint256 i; i < LIVE; ++i) {
+        state.rates = new uint256[](ends.length);
+        state.nexts = new uint256[](ends.length);
+        for (uint256 i; i < ends.length; ++i) {
             state.rates[i] = scene.rates[i];
+            if (i != 0) state.nexts[i - 1] = ends[i];
         }
+        if (ends.length != 0) state.index.marks = uint16(ends[0] - last);
+        if (scene.isClosed) state.index.marks |= CLOSED;
         state.flow.supply = scene.supply;
         state.flow.ratePerSecond = uint96(_live(state));
         state.flow.checkpointAt = scene.from;
@@ -115,11 +132,25 @@ abstract contract StreamScene {
         }
     }
 
-    function _holds(OpenStream.State memory state) internal pure returns (bool) {
-        return both(
-            state.flow.ratePerSecond == _live(state),
-            both(_fastest(state) <= _allFunded(state), _everything(state) <= _allFunded(state) << 20)
-        );
+    /// @dev Whether the list has exactly the state's ends, in their order, and none has a rate of 0.
+    function _isLinked(OpenStream.State memory state) private pure returns (bool holds) {
+        holds = true;
+        unchecked {
+            uint256 next = state.flow.checkpointAt / BOUNDARY + (state.index.marks & ~CLOSED);
+            for (uint256 i; i < state.ends.length; ++i) {
+                holds = both(holds, both(next == state.ends[i], state.rates[i] != 0));
+                next = state.nexts[i];
+            }
+            if (state.ends.length != 0) holds = both(holds, next == 0);
+        }
+    }
+
+    /// @dev The invariant, and that the books are as closed as in the scene.
+    function _holds(Scene calldata scene, OpenStream.State memory state) internal pure returns (bool holds) {
+        holds = both(_isLinked(state), (state.index.marks & CLOSED != 0) == scene.isClosed);
+        holds = both(holds, state.flow.ratePerSecond == _live(state));
+        holds = both(holds, _fastest(state) <= _allFunded(state));
+        holds = both(holds, _everything(state) <= _allFunded(state) << 20);
     }
 
     // ------------------------------------------------------------------ the definition

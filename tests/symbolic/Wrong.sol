@@ -72,8 +72,8 @@ contract LossyStream is OpenStream {
         _index.remainder = 0;
     }
 
-    function fund(uint256 amountUsd6) public override returns (uint256 endsAt) {
-        endsAt = super.fund(amountUsd6);
+    function fund(uint256 amountUsd6, uint256 dayCount) public override returns (uint256 endsAt) {
+        endsAt = super.fund(amountUsd6, dayCount);
         _flow.fundingRemainder = 0;
     }
 }

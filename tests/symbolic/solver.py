@@ -42,8 +42,7 @@ def solve(facts: Sequence[z3.BoolRef]) -> dict[z3.BitVecRef, int] | None:
 
     UntranslatableError if that was not found out.
     """
-    # Only what a fact reads of an array could matter, and that has no translation.
-    facts = [fact for fact in facts if not is_about_arrays(fact)]
+    facts = _without_storage(facts)
     exact = with_meaning(facts)
     variables = [term for term in terms(facts) if is_variable(term) and z3.is_bv(term)]
     try:
@@ -61,6 +60,25 @@ def solve(facts: Sequence[z3.BoolRef]) -> dict[z3.BitVecRef, int] | None:
     if not all(z3.is_true(z3.simplify(z3.substitute(fact, *values))) for fact in exact):
         raise AssertionError("what was found is no solution of the bit vectors")
     return found
+
+
+def _without_storage(facts: Sequence[z3.BoolRef]) -> list[z3.BoolRef]:
+    """The facts without those on a mapping's slots, which have no translation.
+
+    A slot that was never written is replaced by its value. The other facts only say how slots are
+    hashed and stored. To leave a fact out can make a theorem harder to prove, but never easier.
+    """
+    unwritten = [
+        (fact.arg(0), fact.arg(1))
+        for fact in facts
+        if z3.is_eq(fact) and z3.is_select(fact.arg(0)) and z3.is_bv_value(fact.arg(1))
+    ]
+    kept = (fact for fact in facts if not is_about_arrays(fact) and not _has_hash(fact))
+    return [z3.substitute(fact, *unwritten) for fact in kept]
+
+
+def _has_hash(fact: z3.BoolRef) -> bool:
+    return any(term.decl().name().startswith("f_sha3") for term in terms([fact]))
 
 
 def _model(facts: Sequence[z3.BoolRef]) -> z3.ModelRef | None:

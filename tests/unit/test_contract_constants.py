@@ -11,7 +11,7 @@ from rackstream.domain.leases.ssh_key import MAX_KEY_BYTES
 from rackstream.domain.payments.eip3009 import MAX_SIGNATURE_BYTES, MAX_VALUE_USD6
 from rackstream.domain.payments.vouchers import MAX_LOCK_SECONDS, MAX_USD6
 from rackstream.domain.revenue.debt_service import PERIOD_SECONDS
-from rackstream.domain.revenue.earned_income import BOUNDARY_SECONDS, STREAM_SECONDS
+from rackstream.domain.revenue.earned_income import BOUNDARY_SECONDS, MAX_STREAM_DAYS
 from rackstream.domain.revenue.financing_limits import MAX_LOANS, MAX_LTV_BPS, MIN_RAISE_BPS
 from rackstream.domain.revenue.prepayments import MAX_DAYS, MIN_USD6
 from rackstream.features.auctions.schedule import (
@@ -67,7 +67,7 @@ def solidity_constant(file_and_name):
         (MAX_USD6, "ChannelWord.MAX_AMOUNT"),
         (PERIOD_SECONDS, "Loan.PERIOD_SECONDS"),
         (BOUNDARY_SECONDS, "RevenueStream.BOUNDARY_SECONDS"),
-        (STREAM_SECONDS, "RevenueStream.STREAM_SECONDS"),
+        (MAX_STREAM_DAYS, "Parameters.MAX_STREAM_DAYS"),
         (MAX_LOANS, "WaterfallTranches.MAX_TRANCHES"),
         (MAX_LTV_BPS, "Collateral.MAX_LTV_BPS"),
         (MIN_RAISE_BPS, "Auction.MIN_RAISE_BPS"),

@@ -96,7 +96,7 @@ class Simulation(SimulatedDay, ShortcutResult):
         parts.append(table)
         if self.streaming_usd6:
             streaming = dollars(self.streaming_usd6)
-            parts.append(f"{streaming} still streams to the holders, for up to 28 hours.")
+            parts.append(f"{streaming} still streams to the holders.")
         return Printout(plain(self), parts)
 
     @property

@@ -10,8 +10,8 @@ from fastapi import Request, Response
 from starlette.exceptions import HTTPException
 
 from rackstream.chain.views import ClusterStatus
+from rackstream.domain.revenue.growing_amount import total
 from rackstream.features.clusters.reader.blocks import BlockReader, ClusterReading
-from rackstream.features.income.reader import total
 from rackstream.features.offerings.reader.offerings import OfferingCache
 from rackstream.features.trades.reader import TradeCache
 from rackstream.kit.web.routes import Routes

@@ -15,6 +15,7 @@ from fastapi.responses import RedirectResponse
 
 from rackstream.chain.contracts.totals import MissingEvents
 from rackstream.chain.plan import Party
+from rackstream.domain.revenue.growing_amount import GrowingAmount, Rate, total
 from rackstream.domain.revenue.ledger.work import GpuTime
 from rackstream.domain.signing.codec import parse_address
 from rackstream.domain.telemetry.epochs import epoch_at
@@ -22,9 +23,9 @@ from rackstream.errors import (
     InvalidInput,
 )
 from rackstream.features.clusters.reader.blocks import BlockReader, ChainReader
-from rackstream.features.clusters.reader.figures import ClusterPage, GrowingAmount, Rate
+from rackstream.features.clusters.reader.figures import ClusterPage
 from rackstream.features.history.reader import DAYS, HistoryReader
-from rackstream.features.income.reader import portfolio_page, total
+from rackstream.features.income.reader import portfolio_page
 from rackstream.features.notices.reader import NoticeReader
 from rackstream.features.notices.trouble import Step, Trouble
 from rackstream.features.portfolios.account import AccountReading

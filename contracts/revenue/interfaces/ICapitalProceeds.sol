@@ -71,6 +71,8 @@ interface ICapitalProceeds is ICapitalBook {
     error CapitalProceeds_Short(uint256 amountUsd6, uint256 received);
     /// @notice `amountUsd6` exceeds `limit`, the remaining capacity of the index.
     error CapitalProceeds_OverLimit(uint256 amountUsd6, uint256 limit);
+    /// @notice The cluster's running costs so far exceed its income by `owedUsd6`.
+    error CapitalProceeds_OperatorUnpaid(ClusterId clusterId, uint256 owedUsd6);
     /// @notice The tranches of the cluster are due `owedUsd6` more than the waterfall has assigned to them.
     error CapitalProceeds_LendersUnpaid(ClusterId clusterId, uint256 owedUsd6);
     error CapitalProceeds_NothingToClaim(ClusterId clusterId, address owner);
@@ -87,6 +89,8 @@ interface ICapitalProceeds is ICapitalBook {
     ///      - CapitalProceeds_ZeroAmount for zero, and CapitalProceeds_OverLimit beyond a total of MAX_PROCEEDS_USD6.
     ///      - ClusterRegistry_UnknownCluster or CapitalProceeds_BooksOpen unless the cluster is Retired.
     ///      - CapitalProceeds_NoHolders if all shares were burnt.
+    ///      - CapitalProceeds_OperatorUnpaid while income does not cover the running costs. They grow until the end of
+    ///        the cluster's last hour.
     ///      - CapitalProceeds_LendersUnpaid while a tranche is due more than it was assigned.
     ///      - CapitalProceeds_Short unless exactly the amount arrives.
     /// @param clusterId The cluster's id in the ClusterRegistry.

@@ -22,17 +22,6 @@ contract FaultsOfOperators is OperatorsFixture {
         require(_withdraws(HEIR) == 0 && _withdraws(OPERATOR) == 50 * HOUR_USD6);
     }
 
-    function test_risk__the_successor_is_appointed_early__the_first_to_leave_loses_the_shared_hours()
-        external
-    {
-        this.run(45, GPUS);
-        _appoint(RIVAL);
-        this.run(21, GPUS);
-        _dismiss(OPERATOR);
-        _pay(10_000e6);
-        require(_withdraws(OPERATOR) == 50 * HOUR_USD6 && _withdraws(RIVAL) == 20 * HOUR_USD6);
-    }
-
     function test_risk__nobody_is_in_office_until_the_sale__the_price_pays_those_hours_to_the_next()
         external
     {

@@ -54,6 +54,19 @@ contract LapsesTest is ShareLoanFixture {
         _open(1100);
     }
 
+    function test_saleOf__the_stage_has_changed__the_holders_price_lapses_but_a_later_one_sells() external {
+        _open(1100);
+        for (uint256 stage = 1; stage <= 2; ++stage) {
+            _ask(ADA, 300e6);
+            _auction.setStage(stage);
+            (uint256 price, uint256 shares) = loans.saleOf(cluster, ADA);
+            require(price == 0 && shares == 0, "the price stands");
+        }
+        _ask(ADA, 300e6);
+        (uint256 bought,) = _buy(BEN, SHARE);
+        require(bought == SHARE, "a later price does not sell");
+    }
+
     function test_cancel__a_lapsed_offer__works_and_it_cannot_be_posted_again() external {
         ShareOffer memory offer = _post(_sale());
         bytes32 offerId = market.idOf(offer);

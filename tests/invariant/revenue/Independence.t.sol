@@ -2,13 +2,14 @@
 pragma solidity 0.8.37;
 
 import {ClusterSpec} from "../../../contracts/registry/interfaces/IClusterRegistry.sol";
+import {IncomeKind} from "../../../contracts/revenue/interfaces/IRevenueSink.sol";
 import {IWaterfall, WaterfallState} from "../../../contracts/revenue/interfaces/IWaterfall.sol";
 import {vm} from "../Vm.sol";
 import {WaterfallFixture} from "./WaterfallFixture.sol";
 
 /// @notice The same incomes, reports, debts, draws and specifications twice: once with as few distributions as there
-///         can be, once with many at moments of the search's choice; once with specifications applied, once without.
-///         Equation 4: it changes nobody's total.
+///         can be, once with many at moments of the search's choice; once with specifications applied and days
+///         stated, once without. Equation 4: it changes nobody's total.
 contract IndependenceTest is WaterfallFixture {
     uint256 private constant STEPS = 16;
     /// @dev More than can fall due in the scenario.
@@ -75,7 +76,7 @@ contract IndependenceTest is WaterfallFixture {
     function _act(uint256 seed, bool ample) private {
         uint256 kind = seed % 8;
         uint256 amount = seed >> 64;
-        if (kind < 2) _receive(_bound(amount, 1, ample ? ENOUGH : 1e6));
+        if (kind < 2) _pay(_bound(amount, 1, ample ? ENOUGH : 1e6), 1 + (amount >> 64) % 92);
         if (kind == 2 || kind == 3) _report(amount);
         if (kind == 4) senior.accrue(_bound(amount, 0, 1e6), _bound(amount >> 64, 0, 50));
         if (kind == 5) junior.accrue(_bound(amount, 0, 1e6), _bound(amount >> 64, 0, 50));
@@ -90,6 +91,12 @@ contract IndependenceTest is WaterfallFixture {
             }
         }
         if (kind == 7) _changeSpec(amount);
+    }
+
+    function _pay(uint256 amountUsd6, uint256 dayCount) private {
+        if (!applies || dayCount % 2 == 0) return _receive(amountUsd6);
+        usd.mint(address(this), amountUsd6);
+        waterfall.receiveIncomeOver(CLUSTER, amountUsd6, IncomeKind.Other, 0, dayCount);
     }
 
     /// @dev All epochs that are over and can still be reported in time, with energies up to twice the maximum.

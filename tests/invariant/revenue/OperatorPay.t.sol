@@ -5,6 +5,7 @@ import {Math} from "@openzeppelin/contracts/utils/math/Math.sol";
 import {Authorised} from "../../../contracts/access/Authorised.sol";
 import {Powers} from "../../../contracts/access/Powers.sol";
 import {ClusterSpec} from "../../../contracts/registry/interfaces/IClusterRegistry.sol";
+import {ICapitalProceeds, ProceedsKind} from "../../../contracts/revenue/interfaces/ICapitalProceeds.sol";
 import {
     IWaterfall,
     OperatorAccount,
@@ -98,15 +99,52 @@ contract OperatorPayTest is OperatorsFixture {
         require(_withdraws(OPERATOR) == 50 * HOUR_USD6);
     }
 
-    function test_withdraw__two_are_in_office__both_can_take_the_later_hours() external {
+    function test_appoint__nobody_is_dismissed__each_operator_is_replaced_and_gets_its_own_hours() external {
         this.run(45, GPUS);
         _appoint(RIVAL);
+        this.run(30, GPUS);
+        _appoint(FRIEND);
         this.run(11, GPUS);
         _pay(10_000e6);
-        require(_withdraws(RIVAL) == 10 * HOUR_USD6);
+        (bool isInOffice,) = authority.hasRole(_role(), RIVAL);
+        require(!isInOffice && registry.operatorOf(cluster) == FRIEND, "two are in office");
+        require(_withdraws(OPERATOR) == 50 * HOUR_USD6 && _withdraws(RIVAL) == 30 * HOUR_USD6);
+        require(_withdraws(FRIEND) == 10 * HOUR_USD6);
+    }
+
+    function test_appoint__the_operator_in_office__ends_no_term() external {
+        _appoint(OPERATOR);
+        require(registry.operatorOf(cluster) == OPERATOR && registry.operatorTerms(cluster).length == 0);
+    }
+
+    function test_noteOperator__the_zero_address_while_nobody_is_in_office__ends_no_term() external {
+        _dismiss(OPERATOR);
         this.run(5, GPUS);
-        _pay(10_000e6);
-        require(_withdraws(OPERATOR) == 55 * HOUR_USD6);
+        registry.noteOperator(cluster, address(0));
+        require(registry.operatorTerms(cluster).length == 1);
+    }
+
+    function test_depositProceeds__running_costs_are_unpaid__reverts_until_income_covers_them() external {
+        _plain();
+        this.meter(10, 0);
+        registry.retire(cluster);
+        _fund(address(this), address(capital), 100_000e6);
+        uint256 owedUsd6 = waterfall.state(cluster).operatorShortfall;
+        _earn(owedUsd6 - 1);
+        vm.expectRevert(
+            abi.encodeWithSelector(ICapitalProceeds.CapitalProceeds_OperatorUnpaid.selector, cluster, 1)
+        );
+        capital.depositProceeds(cluster, 100_000e6, ProceedsKind.Sale, 0);
+        _earn(1);
+        capital.depositProceeds(cluster, 100_000e6, ProceedsKind.Sale, 0);
+    }
+
+    function test_state__before_the_first_income__has_the_shortfall() external {
+        _plain();
+        _warp(time + 10 days);
+        uint256 before = waterfall.state(cluster).operatorShortfall;
+        waterfall.distribute(cluster);
+        require(before != 0 && before == waterfall.state(cluster).operatorShortfall);
     }
 
     function test_withdraw__the_unpaid_operator_resigns_and_nobody_follows__its_arrears_come_first()

@@ -47,8 +47,9 @@ contract PokeInvarianceTest is ShareFixture {
         uint256 amount = seed >> 128;
         if (kind < 2) {
             amount = _bound(amount, 1, kind == 0 ? 1e3 : 1e12);
-            _fund(quiet, amount);
-            _fund(poked, amount);
+            uint256 dayCount = seed >> 24 & 1 == 0 ? 1 : 1 + (seed >> 32) % 92;
+            _fund(quiet, amount, dayCount);
+            _fund(poked, amount, dayCount);
         } else if (kind < 4) {
             address to = holders[(seed >> 16) % 3];
             amount = _bound(amount, 0, quiet.balanceOf(holder));

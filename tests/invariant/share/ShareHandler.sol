@@ -19,8 +19,8 @@ contract ShareHandler is OrderActs {
             if (frozen[accounts[i]] != 0) _freeze(accounts[i], 0);
         }
         if (supply == 0) return;
-        _warp(time + 2 * STREAM);
-        _lookAfter(2 * STREAM);
+        _warp(time + 93 days);
+        _lookAfter(93 days);
         for (uint256 i; i < accounts.length; ++i) {
             address owner = accounts[(time + i) % accounts.length];
             if (!SHARE.canSend(payeeOf[owner])) {

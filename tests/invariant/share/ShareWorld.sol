@@ -209,7 +209,7 @@ abstract contract ShareWorld is PlainLedger, ShareFixture {
     /// @dev 15.
     function _checkEnds() private view {
         (uint256[] memory ends, uint256[] memory rates) = SHARE.streamEnds();
-        require(ends.length <= 7, "15: more than seven ends");
+        require(ends.length <= 99, "15: more than 99 ends");
         uint256 sum;
         for (uint256 i; i < ends.length; ++i) {
             require(ends[i] % BOUNDARY == 0, "15: an end off the grid");
@@ -217,7 +217,7 @@ abstract contract ShareWorld is PlainLedger, ShareFixture {
             require(rates[i] != 0, "15: an end of nothing");
             sum += rates[i];
         }
-        require(ends.length == 0 || ends[ends.length - 1] - ends[0] <= 6 * BOUNDARY, "15: ends too far apart");
+        require(ends.length == 0 || ends[ends.length - 1] - ends[0] < 93 days, "15: ends too far apart");
         require(sum == SHARE.streamState().ratePerSecond, "15: rates are not the rate");
     }
 

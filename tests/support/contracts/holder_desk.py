@@ -172,7 +172,7 @@ def open_desk_clusters(
         holders = [holder.address, wallet.address, other_holder.address]
         scenario.issue(share, holders, [OWNER_SHARES, OWNER_SHARES, 2 * OWNER_SHARES])
         usd.approve(share, INCOME, sender=funder)
-        share.fund(INCOME, sender=funder)
+        share.fund(INCOME, 1, sender=funder)
         cluster_ids.append(cluster_id)
         shares.append(share)
     travel_to(now() + 2 * DAY)

@@ -61,7 +61,7 @@ class OpenShare:
         """Stream an amount from the second `at`, or from the next block on."""
         if at is not None:
             chain.pending_timestamp = at
-        receipt: ReceiptAPI = self.share.fund(amount_usd6, sender=self.funder)
+        receipt: ReceiptAPI = self.share.fund(amount_usd6, 1, sender=self.funder)
         return receipt
 
     def earned(self, owner: AccountAPI | str) -> Fraction:

@@ -26,7 +26,7 @@ from rackstream.console.one_line_errors import VerbFailed
 from rackstream.features.clusters.plans import retire
 from rackstream.features.clusters.reader.blocks import BlockReader
 from rackstream.features.income.plans.claims import plan_proceeds_claim
-from rackstream.features.income.plans.waterfall import plan_proceeds_deposit
+from rackstream.features.income.plans.proceeds import plan_proceeds_deposit
 from rackstream.features.payments.allocations import read_allocations
 from rackstream.formatting import cents, utc
 from tests.support.cli.terminal import table_rows, terminal_output
@@ -272,12 +272,13 @@ def test_claim__holder__is_paid_and_can_see_it(printed_by, market, holder):
 def test_statement__income_and_capital__are_those_that_were_claimed(
     printed_by, market, issuer, customer, holder, tmp_path
 ):
-    """The holder gets 75 % of $900 of income and of an $80 sale, less a unit of rounding each."""
+    """The holder gets 75 % of $900 of income, and of what a sale leaves after running costs."""
     _advance_time(2 * DAY)
     printed_by("claim", holder)
-    market.scenario.give_usd(customer, 80 * USD)
+    market.scenario.give_usd(customer, 800 * USD)
     market.record.send(issuer, retire, 1)
-    market.record.send(customer, plan_proceeds_deposit, 1, 80 * USD, ProceedsKind.SALE, bytes(32))
+    market.record.send(customer, plan_proceeds_deposit, 1, 800 * USD, ProceedsKind.SALE, bytes(32))
+    capital_usd6 = market.scenario.system.capital.proceeds(1).receivedUsd6
     market.record.send(customer, plan_proceeds_claim, 1, holder.address)
 
     # Two years, in case one ends within these days.
@@ -293,7 +294,7 @@ def test_statement__income_and_capital__are_those_that_were_claimed(
     paid = [row for statement in statements for row in statement["paid"]["rows"]]
     assert [(row["kind"], int(row["units"])) for row in paid] == [
         ("income", 675 * USD - 1),
-        ("capital", 60 * USD - 1),
+        ("capital", pytest.approx(capital_usd6 * 3 / 4, abs=1)),
     ]
     assert sum(int(statement["earned"]["usd6"]) for statement in statements) == 675 * USD - 1
     assert cents(int(statements[1]["claimedUsd6"])) in texts[1]

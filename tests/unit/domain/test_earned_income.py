@@ -8,7 +8,12 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from rackstream.domain.revenue.earned_income import INDEX_BITS, EarnedIncome, IncomeIndex
+from rackstream.domain.revenue.earned_income import (
+    INDEX_BITS,
+    EarnedIncome,
+    IncomeIndex,
+    stream_end,
+)
 from tests.model.stream import StreamModel
 
 START = 1_700_000_000
@@ -16,7 +21,7 @@ SHARE = 10**6
 
 STEPS = st.lists(
     st.tuples(
-        st.integers(0, 200_000),
+        st.one_of(st.integers(0, 200_000), st.integers(0, 5_000_000)),
         st.sampled_from(["fund", "transfer", "issue", "burn all", "wait"]),
         st.integers(1, 10**12),
     ),
@@ -50,8 +55,9 @@ def test_earned_income__any_history__equals_the_model_to_a_millionth_of_a_unit(s
         now += seconds
         model.advance(now)
         if what == "fund" and model.supply:
-            model.fund(amount)
-            index.fund(now, amount)
+            days = 1 if amount % 2 else 1 + amount // 2 % 92
+            model.fund(amount, days)
+            index.fund(now, amount, stream_end(now - index.behind, days))
         elif what == "transfer":
             part = amount % (model.balances["ann"] + 1)
             model.transfer("ann", "bob", part)

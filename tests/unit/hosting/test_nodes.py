@@ -256,7 +256,7 @@ def test_apply__refused_or_declined__changes_no_file(init_machine, path):
 
 def test_dismiss_operator__run_twice__revokes_the_role_and_then_sends_nothing(init_machine, path):
     line = f"cluster dismiss-operator 1 --who {ensure_key(path.with_name('keys'), 'owner')}"
-    assert "no longer an operator" in run_ok(line)
+    assert "no longer the operator" in run_ok(line)
     assert "nothing sent" in run_ok(line)
 
 

@@ -111,7 +111,7 @@ async def test_run_once__random_transfers_claims_assignments_and_pledges__agrees
         elif kind == 9:
             share.transfer(owner, amount, sender=owner)
         else:
-            share.fund(rng.randrange(1, 100 * USD), sender=deployer)
+            share.fund(rng.randrange(1, 100 * USD), 1, sender=deployer)
 
     lost_owner_by_step = {40: 0, 70: 1}
     for number in range(100):
@@ -146,7 +146,7 @@ async def test_run_once__blocks_replaced__removes_them_and_reads_the_new_ones(
     share = held_share.share
     scenario = held_share.scenario
     scenario.issue(share, [holder, other_holder], [500 * SHARE, 500 * SHARE])
-    share.fund(100 * USD, sender=deployer)
+    share.fund(100 * USD, 1, sender=deployer)
     await indexer.run_once()
     with restored_chain():
         chain.mine(timestamp=int(chain.pending_timestamp) + 50_000)
@@ -257,7 +257,7 @@ async def test_run_once__interrupted_again_and_again__continues_where_it_was(
     monkeypatch.setattr("rackstream.index.indexer.RANGE_EVENTS", 1)
     held_share.scenario.issue(held_share.share, [holder, other_holder], [500 * SHARE, 300 * SHARE])
     for number in range(10):
-        held_share.share.fund(100 * USD + number, sender=deployer)
+        held_share.share.fund(100 * USD + number, 1, sender=deployer)
         held_share.share.transfer(other_holder, 7 * SHARE, sender=holder)
     store = ChainIndexStore(database)
     interruptions = 0

@@ -70,7 +70,7 @@ async def test_read__shares_burnt_while_income_streams__is_the_contracts_figure(
     rng = random.Random(SEED)
     held_share.scenario.issue(held_share.share, [holder, other_holder], [900 * SHARE, 600 * SHARE])
     for _ in range(12):
-        held_share.share.fund(rng.randrange(1, 100 * USD), sender=deployer)
+        held_share.share.fund(rng.randrange(1, 100 * USD), 1, sender=deployer)
         chain.mine(timestamp=int(chain.pending_timestamp) + rng.randrange(20_000))
         held_share.share.burn(rng.randrange(1, 70 * SHARE), sender=holder)
 
@@ -85,7 +85,7 @@ async def test_read__funded_past_the_waterfall_while_the_supply_changes__months_
 ):
     share = held_share.share
     held_share.scenario.issue(share, [holder, other_holder], [900 * SHARE, 600 * SHARE])
-    share.fund(100 * USD, sender=deployer)
+    share.fund(100 * USD, 1, sender=deployer)
     chain.mine(timestamp=int(chain.pending_timestamp) + 20_000)
     share.burn(500 * SHARE, sender=holder)
     chain.mine(timestamp=int(chain.pending_timestamp) + 20_000)
@@ -117,7 +117,7 @@ async def test_read__recovered_wallet_had_assigned_income__new_wallet_and_payee_
     let_take(scenario, admin, taker)
     share.encumber(taker, 400 * SHARE, sender=holder)
     share.assignIncome(taker, 400 * SHARE, payee, sender=holder)
-    share.fund(100 * USD, sender=deployer)
+    share.fund(100 * USD, 1, sender=deployer)
     chain.mine(timestamp=int(chain.pending_timestamp) + 40_000)
     share.setFrozenTokens(holder, ALL, sender=deployer)
     share.recover(holder, new_wallet, sender=deployer)
@@ -140,7 +140,7 @@ async def test_read__payee_lost__its_successor_was_paid(
     let_take(scenario, admin, taker)
     share.encumber(taker, 1_000 * SHARE, sender=holder)
     share.assignIncome(taker, 1_000 * SHARE, payee, sender=holder)
-    share.fund(100 * USD, sender=deployer)
+    share.fund(100 * USD, 1, sender=deployer)
     share.setFrozenTokens(payee, ALL, sender=deployer)
     share.recover(payee, successor, sender=deployer)
     share.setFrozenTokens(successor, 0, sender=deployer)

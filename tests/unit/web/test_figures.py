@@ -10,16 +10,15 @@ import pytest
 
 import rackstream
 from rackstream.chain.views import EARNED_SCALE, RATE_SCALE, AccountState, StreamState
+from rackstream.domain.revenue.growing_amount import GrowingAmount, Rate, grown, total
 from rackstream.features.clusters.reader.blocks import ShareReading
 from rackstream.features.clusters.reader.figures import (
-    GrowingAmount,
     IncomeSplit,
-    Rate,
     apportion,
     paid_to_holders,
     stream_rates,
 )
-from rackstream.features.income.reader import claimable, grown, total
+from rackstream.features.income.reader import claimable
 from rackstream.formatting import counted, parse_utc, rough_price, rough_share_count
 from rackstream.kit.web.filters import deadline, moment, price, rates
 from rackstream.types import Address

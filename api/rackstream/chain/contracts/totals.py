@@ -287,6 +287,20 @@ def loan_deposits(facility: Contract, start: int) -> Total:
     )
 
 
+def stream_fundings(share: Contract, start: int) -> Total:
+    """The same money as `fundings`. The share's events also say when each amount has streamed."""
+    return Total(
+        what="income in the stream",
+        show=IN_DOLLARS,
+        contract=share,
+        names=["StreamFunded"],
+        start=start,
+        change=_field("amountUsd6"),
+        state=_state(share, "streamState", member="fundedUsd6"),
+        running=_field("fundedUsd6"),
+    )
+
+
 def share_supply(share: Contract, start: int) -> Total:
     """The supply of a cluster's shares. Only transfers that issue or burn shares are checked."""
 

@@ -41,12 +41,13 @@ class DeployedReleases:
         verify unreleased contracts. But a local chain gets the current contracts, even if they are
         unreleased. So does a chain that allows unreleased contracts or already has some.
 
-        A platform from before release 0.9.0 gets 0.8.0, because later contracts do not work on it.
+        An older platform gets the last release that works on it.
         """
         deployment = self.deployment
         current = self.current()
-        if deployment.is_before_0_9 and not contract_releases.is_before_0_9(current.name):
-            return contract_releases.load(contract_releases.FOR_OLDER_PLATFORMS)
+        last = deployment.last_release
+        if last is not None and last != contract_releases.LAST_COMPATIBLE.get(current.name):
+            return contract_releases.load(last)
         recorded = {entry.release for entry in deployment.contracts.values()}
         is_local = deployment.chain_id == LOCAL_CHAIN_ID
         if is_local or self.allows_unreleased or UNRELEASED in recorded:

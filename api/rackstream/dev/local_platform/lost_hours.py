@@ -10,8 +10,8 @@ from collections.abc import Callable
 
 from rackstream.chain.platform import Platform
 from rackstream.domain.telemetry.epochs import FUTURE_TOLERANCE_MS
+from rackstream.features.instalments.local_clock import move_clock_releasing
 from rackstream.features.shortcuts.hours import AGENT_SIGNER, catch_up
-from rackstream.features.shortcuts.instalments import move_clock_releasing
 from rackstream.formatting import utc
 from rackstream.store.database import Database
 from rackstream.store.samples.batches import BatchStore

@@ -43,8 +43,8 @@ from rackstream.dev.localnet.setup.actors import Actors, actors_on
 from rackstream.dev.localnet.workspace import claimed, clear
 from rackstream.domain.payments.prices import Price
 from rackstream.errors import ConfigurationError, Conflict, NotFound, OutOfRange, RackstreamError
+from rackstream.features.instalments.local_clock import release_due
 from rackstream.features.platform.plans import make_minter
-from rackstream.features.shortcuts.instalments import release_due
 from rackstream.files.atomic import write_atomically
 from rackstream.files.presence import exists
 from rackstream.hosting.postgres import Postgres

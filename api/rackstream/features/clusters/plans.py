@@ -30,6 +30,7 @@ from rackstream.features.clusters.reader.registry import (
 )
 from rackstream.features.clusters.spec_changes import Change
 from rackstream.features.clusters.token_issue import read_outsiders
+from rackstream.features.platform.reader import members_of
 from rackstream.formatting import one_line, utc
 from rackstream.types import LOCAL_CHAIN_ID, Address
 
@@ -180,16 +181,32 @@ async def appoint(
     if vehicle is not None and power != roles.TRUSTEE:
         option = "--operator" if power == roles.OPERATOR else "--transfer-agent"
         raise _needs_consent(cluster_id, f"request {cluster_id} {option} {who}")
+    if power == roles.OPERATOR:
+        return await _replace_operator(platform, cluster_id, who)
     text = f"Make {who} {roles.name_of(role)}. Others who hold this role keep it."
     other = {roles.TRUSTEE: roles.TRANSFER_AGENT, roles.TRANSFER_AGENT: roles.TRUSTEE}.get(power)
     has_both = other and await platform.authority.has_role(roles.over(other, cluster_id), who)
     terms: list[str] = [grave_risk(both_offices(who))] if has_both else []
-    distribution = None
-    if power == roles.OPERATOR:
-        terms += await describe_operator_pay(platform, cluster_id)
-        distribution = await distribution_before_change(platform, cluster_id)
-    grant = platform.authority.step("grantRole", role, who, 0, text=text)
-    return Plan.of(distribution, grant, terms=terms)
+    return Plan.of(platform.authority.step("grantRole", role, who, 0, text=text), terms=terms)
+
+
+async def _replace_operator(platform: Platform, cluster_id: int, who: Address) -> Plan:
+    """A cluster has one operator at a time. Contracts before release 0.10.0 allow several, which
+    share one account, so the same transaction dismisses the others. The newest leaves last, and
+    so keeps the hours since its appointment."""
+    authority = platform.authority
+    role = roles.over(roles.OPERATOR, cluster_id)
+    text = f"Make {who} {roles.name_of(role)}."
+    step = authority.step("grantRole", role, who, 0, text=text)
+    if previous := await members_of(platform, role):
+        calls = [authority.encode("revokeRole", role, old) for old in reversed(previous)]
+        text += f" It replaces {', '.join(previous)}."
+        step = authority.step("multicall", [*calls, step.data], text=text)
+    return Plan.of(
+        await distribution_before_change(platform, cluster_id),
+        step,
+        terms=await describe_operator_pay(platform, cluster_id),
+    )
 
 
 async def dismiss_operator(

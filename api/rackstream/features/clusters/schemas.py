@@ -7,8 +7,9 @@ from collections.abc import Iterable, Sequence
 from pydantic import Field
 
 from rackstream.chain.views import Block
+from rackstream.domain.revenue.growing_amount import GrowingAmount, Rate
 from rackstream.features.clusters.reader.blocks import ClusterReading
-from rackstream.features.clusters.reader.figures import ClusterPage, GrowingAmount, Rate
+from rackstream.features.clusters.reader.figures import ClusterPage
 from rackstream.features.clusters.spec_changes import Change, Spec, shown
 from rackstream.schemas import Account, AnswerBlock, BigInteger, Bps, Model, Row
 from rackstream.service.web.cluster_models import Meters, Specification
@@ -31,15 +32,13 @@ class Streaming(Model):
     """The income that is distributed, but has not reached the holders yet."""
 
     per_day_usd6: BigInteger = Field(
-        description="How fast it streams, in 10⁻⁶ dollars a day. While there are instalments, this"
-        " is the mean of the next 24 hours. Otherwise it is the present rate."
+        description="How fast it streams, in 10⁻⁶ dollars a day, at the present rate. With"
+        " `instalmentsUsd6`, this is the mean of the next 24 hours."
     )
-    to_come_usd6: BigInteger = Field(
-        description="All that is still to stream, with the instalments, in 10⁻⁶ dollars."
-    )
+    to_come_usd6: BigInteger = Field(description="All that is still to stream, in 10⁻⁶ dollars.")
     instalments_usd6: BigInteger = Field(
         description="The part that waits in daily instalments, and is not in `rates` yet, in 10⁻⁶"
-        " dollars."
+        " dollars. Only contract release 0.9.0 has instalments."
     )
     until: int | None = Field(
         description="When all of it will have streamed, in Unix seconds. Null if it is 0."
@@ -98,7 +97,7 @@ class ListedCluster(Model):
     )
     rates: list[IncomeRate] = Field(
         description="The schedule on which received income is released to holders, as rates per"
-        " second. The last rate is 0. Instalments are added as they are released."
+        " second. The last rate is 0."
     )
     streaming: Streaming | None = Field(description="Null until the cluster has a share token.")
     availability_bps: Bps | None = Field(

@@ -23,6 +23,7 @@ from rackstream.domain.revenue.debt_replay import DebtReplay
 from rackstream.domain.revenue.debt_service import first_floor_up
 from rackstream.domain.revenue.ledger.accruals import Accruals
 from rackstream.domain.revenue.ledger.thresholds import CYCLE_HOURS, MEMORY_DAYS
+from rackstream.domain.revenue.outside_income import is_arrears
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
 from rackstream.features.clusters.governance import governance_of
 from rackstream.features.clusters.reader.blocks import BlockReader, ClusterReading
@@ -283,7 +284,8 @@ class BooksReader:
             accruals = (await self._payers.read(reading, cluster_id)).accruals
         else:
             accruals = Accruals(await self._payers.lifetime_ledger(reading, cluster_id))
-        fundings = totals.fundings(self._platform, cluster_id)
+        share = await self._platform.share(cluster_id)
+        fundings = totals.stream_fundings(share, self._platform.block_of("ClusterRegistry"))
         return PastIncome(
             accruals, books.distributions, await self._events(fundings, reading.block.number)
         )
@@ -307,12 +309,16 @@ class BooksReader:
         at = reading.block.number
         proceeds = await self._events(totals.proceeds(self._platform, cluster_id), at)
         vehicle = await find_vehicle(self._platform, cluster_id)
-        if vehicle is None:
-            return Sale(proceeds)
-        governance = await governance_of(vehicle)
-        seller = (governance.auction if governance else vehicle).address
+        seller = None
+        if vehicle is not None:
+            governance = await governance_of(vehicle)
+            seller = (governance.auction if governance else vehicle).address
         income = self._follow(totals.income(self._platform, cluster_id))
-        arrears = [event for event in await income.until(at) if event.fields["payer"] == seller]
+        arrears = [
+            event
+            for event in await income.until(at)
+            if event.fields["payer"] == seller or is_arrears(event.fields["ref"])
+        ]
         return Sale(proceeds, seller, [Dated(await income.time_of(one), one) for one in arrears])
 
     async def transfers_of(

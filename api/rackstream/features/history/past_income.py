@@ -13,15 +13,15 @@ from itertools import accumulate
 
 from rackstream.chain.contracts.totals import after_costs_usd6
 from rackstream.domain.revenue.balance_sheet import AccruedIncome, Deductions
-from rackstream.domain.revenue.earned_income import BOUNDARY_SECONDS, STREAM_SECONDS, stream_end
 from rackstream.domain.revenue.ledger.accruals import Accruals
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_end
 from rackstream.features.history.dated import Dated, between, count_until, sum_of
+from rackstream.types import DAY_SECONDS
 
 
 @dataclass(frozen=True)
 class PastIncome:
-    """`fundings` are the waterfall's payments into the share's stream."""
+    """`fundings` are the share's `StreamFunded` events."""
 
     accruals: Accruals
     distributions: Sequence[Dated]
@@ -45,10 +45,23 @@ class PastIncome:
 
     def _unstreamed_down(self, time: int) -> int:
         assigned_usd6 = self._assigned_usd6[count_until(self.distributions, time)]
-        recent = between(self.fundings, time - STREAM_SECONDS - BOUNDARY_SECONDS, time)
+        recent = (
+            funding
+            for day_count, alike in self._fundings_by_days.items()
+            for funding in between(alike, time - (day_count + 1) * DAY_SECONDS, time)
+        )
         count = count_until(self.fundings, time)
-        funded_usd6: int = self.fundings[count - 1].event.fields["totalUsd6"] if count else 0
+        funded_usd6: int = self.fundings[count - 1].event.fields["fundedUsd6"] if count else 0
         return assigned_usd6 - funded_usd6 + sum(_left_down(funding, time) for funding in recent)
+
+    @cached_property
+    def _fundings_by_days(self) -> dict[int, list[Dated]]:
+        """Grouped, so that one long funding does not widen the search among hourly ones."""
+        groups: dict[int, list[Dated]] = {}
+        for funding in self.fundings:
+            day_count = (funding.event.fields["endsAt"] - funding.time) // DAY_SECONDS
+            groups.setdefault(day_count, []).append(funding)
+        return groups
 
     @cached_property
     def _assigned_usd6(self) -> list[int]:
@@ -56,6 +69,6 @@ class PastIncome:
 
 
 def _left_down(funding: Dated, time: int) -> int:
-    end = stream_end(funding.time)
+    end: int = funding.event.fields["endsAt"]
     usd6: int = funding.event.fields["amountUsd6"]
     return usd6 * max(end - time, 0) // (end - funding.time)

@@ -59,6 +59,10 @@ REVERTS: Final[Reverts] = {
     "CapitalProceeds_OverLimit": (
         "The amount is {amountUsd6}, but the cluster can take at most {limit:usd} more in proceeds."
     ),
+    "CapitalProceeds_OperatorUnpaid": (
+        "Cluster {clusterId} still owes {owedUsd6} of running costs. Deposit the proceeds with"
+        " `rackstream cluster deposit-proceeds`, which pays those first."
+    ),
     "CapitalProceeds_LendersUnpaid": (
         "Cluster {clusterId} still owes its lenders {owedUsd6}. Pay that as income and distribute"
         " it first."

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from fractions import Fraction
 from functools import cached_property
@@ -12,6 +12,7 @@ from rackstream.audit.revenue_auditor import RevenueAuditor
 from rackstream.chain.plan import NEXT_BLOCK
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import EARNED_SCALE, AccountState
+from rackstream.domain.revenue.growing_amount import GrowingAmount, Rate, grown, total
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.features.clusters.outlook import cost_terms
@@ -21,13 +22,7 @@ from rackstream.features.clusters.reader.blocks import (
     HoldingReading,
     ShareReading,
 )
-from rackstream.features.clusters.reader.figures import (
-    ClusterPage,
-    GrowingAmount,
-    Rate,
-    running_instalments,
-    stream_rates,
-)
+from rackstream.features.clusters.reader.figures import ClusterPage, paid_to_holders
 from rackstream.formatting import CENT
 from rackstream.types import DAY_SECONDS, Address, ClusterId, Epoch
 
@@ -86,30 +81,10 @@ async def waiting_hours(
     return hours
 
 
-def grown(amount: GrowingAmount, now: int) -> GrowingAmount:
-    """Extrapolate an amount to `now`, rounding down, since the last block may be long ago."""
-    now = max(now, amount.rates[0].since)
-    later = (rate for rate in amount.rates if rate.since > now)
-    rates = (Rate(now, amount.rate_at(now)), *later)
-    return replace(amount, usd6=amount.usd6 + int(amount.added_until(now)), rates=rates)
-
-
-def total(amounts: Sequence[GrowingAmount]) -> GrowingAmount:
-    """Add up growing amounts. All must start at the same second."""
-    seconds = sorted({rate.since for amount in amounts for rate in amount.rates})
-    rates = (
-        Rate(at, sum((amount.rate_at(at) for amount in amounts), Fraction())) for at in seconds
-    )
-    instalments = tuple(plan for amount in amounts for plan in amount.instalments)
-    return GrowingAmount(sum(amount.usd6 for amount in amounts), tuple(rates), instalments)
-
-
 def claimable(share: ShareReading, account: AccountState, now: int) -> GrowingAmount:
     """Compute an account's claimable income, excluding what it has assigned to others."""
     part = Fraction(account.balance - account.assigned, share.supply or 1)
-    rates = (Rate(since, usd6 * part) for since, usd6 in stream_rates(share, now))
-    instalments = running_instalments(share.instalments, now, part)
-    return GrowingAmount(account.earned // EARNED_SCALE, tuple(rates), instalments)
+    return paid_to_holders(share, now).part(part, account.earned // EARNED_SCALE)
 
 
 @dataclass(frozen=True)

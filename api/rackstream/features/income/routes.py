@@ -12,7 +12,6 @@ from starlette.exceptions import HTTPException
 from rackstream.domain.signing.codec import parse_address
 from rackstream.errors import InvalidInput, Malformed
 from rackstream.features.clusters.reader.blocks import ChainReader
-from rackstream.features.income.instalments import plan_release
 from rackstream.features.income.plans.claims import plan_payee
 from rackstream.features.income.schemas import (
     IncomeAnswer,
@@ -21,6 +20,7 @@ from rackstream.features.income.schemas import (
     WaterfallAnswer,
     waterfall_answer,
 )
+from rackstream.features.instalments.plans import plan_release
 from rackstream.index.queries import MAX_DAYS, EventPosition
 from rackstream.kit.web.api import (
     AddressPath,

@@ -137,7 +137,7 @@ class PortfolioShare(Row):
     payee: Account = Field(description="The address that receives the claimed income.")
     rates: list[IncomeRate] = Field(
         description="How fast `earnedUsd6` grows, now and later, even during a freeze. The last"
-        " rate is 0. Instalments are added as they are released."
+        " rate is 0."
     )
     streaming: Streaming = Field(description="This holding's part of the income that is to come.")
 

@@ -9,11 +9,11 @@ from dataclasses import dataclass
 
 from rich.text import Text
 
+from rackstream.domain.revenue.growing_amount import grown
 from rackstream.features.clusters.outlook import Outlook
 from rackstream.features.clusters.reader.blocks import ClusterReading
 from rackstream.features.income import tables
 from rackstream.features.income.gpu_state import GpuState
-from rackstream.features.income.reader import grown
 from rackstream.features.income.utilisation import RECENT_HOURS, Utilisation
 from rackstream.features.notices.notice import Notice, marks
 from rackstream.features.notices.protections import Protection, Standing, not_noticed

@@ -235,8 +235,8 @@ class ValuationAnswer(Model):
         " last 30 paid days. Null if unknown, as on a cluster's first day."
     )
     operators: list[ListedExposure] = Field(
-        description="The portfolio's book value by operator. A cluster with several operators"
-        " counts for each."
+        description="The portfolio's book value by operator. On older contracts, a cluster with"
+        " several operators counts for each."
     )
     regions: list[ListedExposure]
     gpu_models: list[ListedExposure]

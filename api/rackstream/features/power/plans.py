@@ -11,7 +11,7 @@ from rackstream.chain.plan import Plan, rechecked
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import IncomeKind
 from rackstream.errors import Conflict, InvalidInput, NotAuthorised, NotFound, OutOfRange
-from rackstream.features.income.instalments import DirectPayments, stream_terms
+from rackstream.features.income.direct_payments import DirectPayments, stream_terms
 from rackstream.features.leases.reader.curtailments import Curtailment
 from rackstream.features.power.reader import (
     Payment,
@@ -56,7 +56,7 @@ async def pay_once(
     return Plan.of(
         await platform.approval(sender, platform.waterfall, usd6),
         payments.step(usd6, IncomeKind.OTHER, reference, day_count=day_count, text=text),
-        terms=stream_terms(day_count),
+        terms=stream_terms(platform, day_count),
     )
 
 

@@ -25,7 +25,7 @@ from rackstream.domain.revenue.sale_note import SaleNote
 from rackstream.domain.signing.signatures import Signer
 from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.errors import KeyRefused
-from rackstream.features.income.instalments import with_note
+from rackstream.features.income.direct_payments import with_note
 from rackstream.features.loans.contract import Facility
 from rackstream.features.platform.plans import mint
 from rackstream.features.platform.reader import members_of

@@ -8,7 +8,7 @@ from rackstream.chain.platform import Platform
 from rackstream.chain.views import WaterfallState
 from rackstream.domain.revenue.prepayments import Prepaid
 from rackstream.features.clusters.governance import governance_of
-from rackstream.features.loans.reader.vehicles import facilities_of
+from rackstream.features.loans.reader.vehicles import PriceDivision, facilities_of
 from rackstream.features.offerings.contract import Vehicle, first_block
 from rackstream.types import Address
 
@@ -39,11 +39,15 @@ class LastDistribution:
     unpaid_operator_usd6: int
 
     @classmethod
-    def between(cls, before: WaterfallState, after: WaterfallState) -> LastDistribution:
+    def between(
+        cls, before: WaterfallState, after: WaterfallState, division: PriceDivision
+    ) -> LastDistribution:
         """The waterfall splits the reserve together with any last income. Here the reserve counts
-        as the first money, so it goes to the most senior claims."""
+        as the first money after the price, so it goes to the most senior claims."""
         reserve = before.reserve_assigned - before.reserve_drawn
-        operator = min(reserve, max(after.operator_assigned - before.operator_assigned, 0))
+        from_price = min(before.undistributed, division.operator_usd6)
+        assigned = after.operator_assigned - before.operator_assigned - from_price
+        operator = min(reserve, max(assigned, 0))
         lenders = min(reserve - operator, after.tranches_assigned - before.tranches_assigned)
         return cls(
             reserve_usd6=reserve,

@@ -5,8 +5,8 @@
 3. The buyer's bid wins the auction, which pays the lenders, the operator and the holders.
 4. The last hour is reported, the reserve is distributed, and the income finishes streaming.
 
-A cluster without an offering has no auction: its issuer retires it, and the buyer pays the holders.
-Each stage reads the chain first, so the same call continues after an interruption.
+A cluster without an offering has no auction: its issuer retires it, and the buyer pays operator and
+holders. Each stage reads the chain first, so the same call continues after an interruption.
 """
 
 from __future__ import annotations
@@ -22,13 +22,12 @@ from rackstream.chain import roles
 from rackstream.chain.contracts import CapitalProceeds
 from rackstream.chain.contracts.prepayments import read_prepaid, release_steps
 from rackstream.chain.platform import Platform
-from rackstream.chain.views import EARNED_SCALE, ClusterStatus, ProceedsKind
-from rackstream.domain.revenue.earned_income import BOUNDARY_SECONDS, STREAM_SECONDS
+from rackstream.chain.views import ClusterStatus, ProceedsKind
 from rackstream.errors import Conflict, Malformed
 from rackstream.features.auctions import plans as auctions
 from rackstream.features.auctions.reader import Sale, Stage, read_sale
 from rackstream.features.clusters.plans import retire
-from rackstream.features.income.plans.waterfall import plan_proceeds_deposit
+from rackstream.features.income.plans.proceeds import paid_proceeds, plan_proceeds_deposit
 from rackstream.features.loans.contract import Facility
 from rackstream.features.loans.plans import consents
 from rackstream.features.loans.plans.calls import VehicleCall
@@ -104,7 +103,7 @@ async def sell(
     start = await platform.now()
     vehicle = await offered_by(platform, cluster_id)
     sold_by, division = await (seller.auction() if vehicle else seller.sell_directly())
-    last_distribution = await seller.wind_down()
+    last_distribution = await seller.wind_down(division)
     prepaid = await read_prepaid(platform, cluster_id)
     return CompletedSale(
         sold_by=sold_by,
@@ -136,18 +135,22 @@ class _Seller:
 
     async def sell_directly(self) -> tuple[SoldBy, PriceDivision]:
         platform = self.platform
-        proceeds = await platform.get(CapitalProceeds).read("proceeds", self.cluster_id)
-        if proceeds.receivedUsd6:
-            self._require_same_price(proceeds.receivedUsd6)
+        proceeds = partial(platform.get(CapitalProceeds).read, "proceeds", self.cluster_id)
+        paid_usd6 = sum(await paid_proceeds(platform, _BUYER, self.cluster_id, _TERMS_OF_SALE))
+        if deposited_usd6 := (await proceeds()).receivedUsd6:
+            self._require_same_price(paid_usd6 or deposited_usd6)
         issuer = await platform.registry.read("issuerOf", self.cluster_id)
         await self.parties.act(issuer, retire, self.cluster_id)
-        if self.price_usd6 and not proceeds.receivedUsd6:
+        if self.price_usd6 > paid_usd6 and not deposited_usd6:
             await self.parties.top_up(_BUYER, self.price_usd6)
             deposit = partial(
                 plan_proceeds_deposit, kind=ProceedsKind.SALE, reference=_TERMS_OF_SALE
             )
             await self.parties.act(_BUYER, deposit, self.cluster_id, self.price_usd6)
-        return SoldBy.ISSUER, PriceDivision(0, 0, self.price_usd6)
+        elif not deposited_usd6:
+            self._require_same_price(paid_usd6)
+        holders_usd6 = (await proceeds()).receivedUsd6
+        return SoldBy.ISSUER, PriceDivision(0, self.price_usd6 - holders_usd6, holders_usd6)
 
     async def auction(self) -> tuple[SoldBy, PriceDivision]:
         sale, _ = await read_sale(self.platform, self.cluster_id)
@@ -268,7 +271,7 @@ class _Seller:
             else:
                 await self.days.wait_until(sale.lot.ends_at)
 
-    async def wind_down(self) -> sale_report.LastDistribution:
+    async def wind_down(self, division: PriceDivision) -> sale_report.LastDistribution:
         """Pay out everything that the retired cluster still holds."""
         platform = self.platform
         cluster_id = self.cluster_id
@@ -286,7 +289,7 @@ class _Seller:
             *distribution(platform, cluster_id, loans),
         )
         share = await platform.share(cluster_id)
-        if (await share.stream_state()).unstreamed >= EARNED_SCALE:
-            await self.days.wait_until(await platform.now() + STREAM_SECONDS + BOUNDARY_SECONDS)
+        if ends := await share.stream_ends():
+            await self.days.wait_until(max(end for end, _ in ends))
         after = await platform.waterfall.state(cluster_id)
-        return sale_report.LastDistribution.between(before, after)
+        return sale_report.LastDistribution.between(before, after, division)

@@ -259,7 +259,10 @@ class DecisionReader:
 
     async def _appointment_effect(self) -> str:
         cost = dollars(_max_yearly_cost_up(await self._spec()))
-        return f"The running cost stays at most {cost} a year."
+        text = f"The running cost stays at most {cost} a year."
+        if self.platform.deployment.last_release is None:
+            text += " An operator in office is replaced, and keeps the pay for its own hours."
+        return text
 
     async def _dismissal_effect(self) -> str:
         pay = await read_operator_pay(self.platform, self.cluster_id, self.block.number)

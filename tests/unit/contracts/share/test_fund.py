@@ -111,7 +111,7 @@ def test_fund__smallest_amount__streams_a_unit(held_share, share, holder, other_
 
 def test_fund__not_the_waterfall__refused(share, attacker):
     with ape.reverts(share.ClusterShare_NotTheWaterfall, account=attacker.address):
-        share.fund(1, sender=attacker)
+        share.fund(1, 1, sender=attacker)
 
 
 def test_fund__zero_amount__refused(held_share):
@@ -123,7 +123,7 @@ def test_fund__no_shares_issued__refused(scenario, customer):
     cluster_id = scenario.register_cluster()
     share = deploy_open_share(scenario, cluster_id, customer)
     with ape.reverts(share.ClusterShare_SupplyTooSmall, supply=0, minimum=MIN_SUPPLY):
-        share.fund(1, sender=customer)
+        share.fund(1, 1, sender=customer)
 
 
 def test_fund__total_above_the_limit__refused(held_share):

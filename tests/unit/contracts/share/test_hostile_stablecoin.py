@@ -101,7 +101,7 @@ def fund_and_stream(
     faulty_usd: Hostile, share: ContractInstance, funder: AccountAPI, amount_usd6: int
 ) -> None:
     """Fund the share, and wait until all of it has streamed."""
-    faulty_usd.send(funder, share, "fund", amount_usd6)
+    faulty_usd.send(funder, share, "fund", amount_usd6, 1)
     faulty_usd.wait(2 * DAY)
 
 
@@ -174,7 +174,7 @@ def test_fund__stablecoin_fails_or_delivers_less__refused_until_it_works(
     }[vice]
 
     faulty_usd.set_vice(vice)
-    assert faulty_usd.refusal(customer, share, "fund", NEW_FUNDING) == refusal
+    assert faulty_usd.refusal(customer, share, "fund", NEW_FUNDING, 1) == refusal
 
     faulty_usd.set_vice(Vice.NONE)
     assert surplus(faulty_usd, share, owners) == 0
@@ -193,8 +193,8 @@ def test_fund__faulty_stablecoin_delivers_in_full__accepted(
     faulty_usd, share, customer, holder, other_holder, owners, vice
 ):
     faulty_usd.set_vice(vice)
-    assert faulty_usd.refusal(customer, share, "fund", NEW_FUNDING) is None
-    faulty_usd.send(customer, share, "fund", NEW_FUNDING)
+    assert faulty_usd.refusal(customer, share, "fund", NEW_FUNDING, 1) is None
+    faulty_usd.send(customer, share, "fund", NEW_FUNDING, 1)
     faulty_usd.set_vice(Vice.NONE)
 
     assert surplus(faulty_usd, share, owners) == 0
@@ -287,7 +287,7 @@ def test_claim__holder_blacklisted__blocks_only_that_holder_until_it_is_lifted(
     refusal = error("HostileUsd_Blacklisted(address)", holder)
     assert faulty_usd.refusal(keeper, share, "claimFor", holder) == refusal
     assert faulty_usd.refusal(other_holder, share, "claim") is None
-    assert faulty_usd.refusal(customer, share, "fund", NEW_FUNDING) is None
+    assert faulty_usd.refusal(customer, share, "fund", NEW_FUNDING, 1) is None
 
     faulty_usd.blacklist(None)
     faulty_usd.send(keeper, share, "claimFor", holder)
@@ -305,7 +305,7 @@ def test_claim__payee_blacklisted__blocks_only_that_holder_until_it_changes_its_
     refusal = error("HostileUsd_Blacklisted(address)", keeper)
     assert faulty_usd.refusal(keeper, share, "claimFor", holder) == refusal
     assert faulty_usd.refusal(other_holder, share, "claim") is None
-    assert faulty_usd.refusal(customer, share, "fund", NEW_FUNDING) is None
+    assert faulty_usd.refusal(customer, share, "fund", NEW_FUNDING, 1) is None
 
     faulty_usd.send(holder, share, "setPayee", holder)
     faulty_usd.send(keeper, share, "claimFor", holder)
@@ -322,7 +322,7 @@ def test_claim__share_blacklisted__blocks_all_claims_and_funding_until_it_is_lif
     refusal = error("HostileUsd_Blacklisted(address)", share)
     assert faulty_usd.refusal(keeper, share, "claimFor", holder) == refusal
     assert faulty_usd.refusal(other_holder, share, "claim") == refusal
-    assert faulty_usd.refusal(customer, share, "fund", NEW_FUNDING) == refusal
+    assert faulty_usd.refusal(customer, share, "fund", NEW_FUNDING, 1) == refusal
 
     faulty_usd.blacklist(None)
     faulty_usd.send(keeper, share, "claimFor", holder)
@@ -337,7 +337,7 @@ def test_claim__stablecoin_reenters__inner_calls_revert_and_it_pays_once(
 ):
     due = faulty_usd.view(share, "claimableUsd6", holder)
     inner_calls = [
-        (share, "fund", 1),
+        (share, "fund", 1, 1),
         (share, "claim"),
         (share, "claimFor", holder),
         (share, "claimFor", other_holder),
@@ -346,7 +346,7 @@ def test_claim__stablecoin_reenters__inner_calls_revert_and_it_pays_once(
     before = incomes(faulty_usd, share, owners)
     faulty_usd.call_back(moment, *inner_calls)
     sender, arguments, payouts = {
-        "fund": (customer, [NEW_FUNDING], {}),
+        "fund": (customer, [NEW_FUNDING, 1], {}),
         "claim": (holder, [], {holder: due}),
         "claimFor": (holder, [holder], {holder: due}),
         "claimAssigned": (holder, [borrower, lender], {lender: due}),
@@ -370,7 +370,7 @@ def test_claim__stablecoin_calls_it_during_an_unrelated_transfer__is_not_reentra
         (share, "claimFor", holder),
         (share, "claimFor", other_holder),
         (share, "claimAssigned", borrower, lender),
-        (share, "fund", 1),
+        (share, "fund", 1, 1),
     )
     faulty_usd.send(customer, faulty_usd.usd, "transfer", holder, 0)
     not_funder = error("ClusterShare_NotTheWaterfall(address)", faulty_usd.usd)
@@ -412,7 +412,7 @@ def test_claim__stablecoin_moves_shares_during_the_transfer__incomes_are_unchang
     index = faulty_usd.view(share, "streamState")["index"]
     faulty_usd.call_back(moment, *inner_calls)
     if outer == "fund":
-        faulty_usd.send(customer, share, "fund", NEW_FUNDING)
+        faulty_usd.send(customer, share, "fund", NEW_FUNDING, 1)
     else:
         faulty_usd.send(keeper, share, "claimFor", holder)
 
@@ -443,7 +443,7 @@ def test_fund__stablecoin_burns_all_shares_during_the_transfer__next_holder_gets
     for owner in (holder, other_holder, borrower):
         faulty_usd.send(owner, share, "transfer", faulty_usd.usd, SHARES)
     faulty_usd.call_back(Moment.BEFORE_TRANSFER, (share, "burn", 3 * SHARES))
-    faulty_usd.send(customer, share, "fund", NEW_FUNDING)
+    faulty_usd.send(customer, share, "fund", NEW_FUNDING, 1)
 
     assert faulty_usd.callback_errors() == [None]
     assert faulty_usd.view(share, "totalSupply") == 0
@@ -474,7 +474,7 @@ def test_fund__balance_changed_during_the_transfer__refused_and_nothing_moved(
     already_moved = NEW_FUNDING if moment is Moment.AFTER_TRANSFER else 0
     correct_balance = EARLIER_INCOME + already_moved
     faulty_usd.call_back(moment, (faulty_usd.usd, "rebase", share, correct_balance + change))
-    assert faulty_usd.refusal(customer, share, "fund", NEW_FUNDING) == refusal
+    assert faulty_usd.refusal(customer, share, "fund", NEW_FUNDING, 1) == refusal
     assert surplus(faulty_usd, share, owners) == 0
 
 
@@ -507,7 +507,7 @@ def test_claim__stablecoin_confiscates_half__last_claimants_wait_until_it_is_ret
 
     # Shares move and earn as ever. The loss stays what it was: new money does not hide it.
     faulty_usd.send(other_holder, share, "transfer", holder, SHARES)
-    faulty_usd.send(customer, share, "fund", NEW_FUNDING)
+    faulty_usd.send(customer, share, "fund", NEW_FUNDING, 1)
     assert surplus(faulty_usd, share, owners) == -deficit
 
     # Once the money is returned, the waiting claim is paid.

@@ -165,6 +165,32 @@ def test_offers__auction_opens_and_ends__lapse_each_time(
     assert portfolio() == (0, 4)
 
 
+def test_collateral_price__auction_opens__lapses_and_the_borrower_is_told(
+    terminal, financed_cluster, recorded_scenario, relayer, holder, customer, kyc_provider
+):
+    def kinds():
+        return {
+            notice["kind"] for notice in terminal.json(f"portfolio notices {holder}")["notices"]
+        }
+
+    recorded_scenario.attest(customer)
+    recorded_scenario.give_usd(customer, 20_000 * USD)
+    terms = "--dollars 500 --limit 10 --rate-bps 0 --notice-days 7"
+    offer = terminal.json(f"share-loan offer 1 {terms}", customer)["offerId"]
+    terminal.ok(f"share-loan admit 1 --borrower {holder}", kyc_provider)
+    terminal.ok(f"share-loan borrow {offer} --dollars 100", holder)
+    days_later(70)
+    terminal.ok("share-loan set-price 1 --price 30 --hours 720", holder)
+    assert "lapsed-offer" not in kinds()
+
+    terminal.ok("auction enforce 1 --amount 0", relayer)
+
+    assert "lapsed-offer" in kinds()
+    assert "No shares of this loan are for sale" in terminal.refused(
+        f"share-loan buy 1 --borrower {holder} --shares 1", customer
+    )
+
+
 def test_pages__a_stranger_leads_the_auction__list_the_bid_and_compare_the_debt_with_it(
     terminal, auctioned_cluster, recorded_scenario, get, customer
 ):

@@ -4,7 +4,7 @@ from fractions import Fraction
 
 import pytest
 
-from rackstream.features.clusters.reader.figures import GrowingAmount, Rate
+from rackstream.domain.revenue.growing_amount import GrowingAmount, Rate
 from rackstream.features.income.tables import describe_stream
 
 HOUR = 3_600

@@ -2,7 +2,7 @@
 
 from fractions import Fraction
 
-from rackstream.features.clusters.reader.figures import GrowingAmount, Rate
+from rackstream.domain.revenue.growing_amount import GrowingAmount, Rate
 from rackstream.features.portfolios.stream import Counter
 
 

@@ -28,7 +28,6 @@ from rackstream.chain.views import (
     Block,
     Cluster,
     ClusterSpec,
-    InstalmentPlan,
     MeterReading,
     StreamState,
     TrancheState,
@@ -39,6 +38,7 @@ from rackstream.domain.signing.eip712 import address_word
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.errors import ChainTimeout, UnknownCluster
 from rackstream.features.clusters.reader.assurance import Assurance, read_assurance
+from rackstream.features.instalments.reader import InstalmentPlan, read_instalments
 from rackstream.kit.caches import Cache, KeyedCache, Turns, cached
 from rackstream.types import Address, ClusterId
 
@@ -64,8 +64,8 @@ HeldClusters = Callable[[Address, Block], Awaitable[Collection[ClusterId] | None
 @dataclass(frozen=True, slots=True)
 class ShareReading:
     """The state of a cluster's share token. `ends` has the end time and rate of each income stream.
-    These times are on a clock that stands still while nobody holds shares. `instalments` is the
-    income that the waterfall holds back for the stream."""
+    These times are on a clock that stands still while nobody holds shares. Only contract release
+    0.9.0 has `instalments`."""
 
     address: Address
     name: str
@@ -389,7 +389,7 @@ class _Contracts:
             share.total_supply(block=at),
             share.stream_state(block=at),
             share.stream_ends(block=at),
-            self._platform.instalments(cluster_id, block=at),
+            read_instalments(self._platform, cluster_id, block=at),
         )
         return ShareReading(
             address=share.address,

@@ -3,98 +3,22 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from fractions import Fraction
 from functools import cached_property
-from itertools import pairwise
-from typing import NamedTuple
 
 from rackstream.chain.views import (
     EARNED_SCALE,
     RATE_SCALE,
     ClusterStatus,
-    InstalmentPlan,
     WaterfallState,
 )
-from rackstream.domain.revenue.earned_income import stream_end
+from rackstream.domain.revenue.growing_amount import GrowingAmount, Rate
 from rackstream.domain.revenue.revenue_audit import is_billing_known
 from rackstream.domain.telemetry.epochs import epoch_end
 from rackstream.features.clusters.reader.blocks import BlockReader, ClusterReading, ShareReading
 from rackstream.formatting import UNIT, add_up_in_cents
-from rackstream.types import DAY_SECONDS, Epoch
-
-
-class Rate(NamedTuple):
-    """A rate of income in micro-dollars per second, and the Unix time at which it starts."""
-
-    since: int
-    usd6: Fraction
-
-
-@dataclass(frozen=True, slots=True)
-class GrowingAmount:
-    """An amount that grows every second. `usd6` is its value when the first of `rates` starts.
-
-    `rates` has only the income that is in the stream. `instalments` has this amount's part of what
-    follows, for each cluster whose instalments are running.
-    """
-
-    usd6: int
-    rates: tuple[Rate, ...]
-    instalments: tuple[InstalmentPlan, ...] = ()
-
-    @property
-    def a_second(self) -> Fraction:
-        return self.rates[0].usd6
-
-    @property
-    def lasting_rate(self) -> Fraction:
-        """The rate to show. Each instalment overlaps the next by up to four hours, which doubles
-        `a_second`. So while instalments run, this is the mean rate of the next 24 hours."""
-        now = self.rates[0].since
-        if not (self.instalments and self.a_second):
-            return self.a_second
-        until = min(now + DAY_SECONDS, self.ends_at)
-        usd6 = self.added_until(until)
-        for plan in self.instalments:
-            starts_at = min(max(plan.releasable_at, now), until)
-            usd6 += Fraction(
-                plan.daily_usd6 * (until - starts_at), stream_end(starts_at) - starts_at
-            )
-        # A first instalment has no earlier one that fills its first hours.
-        daily_usd6 = sum(plan.daily_usd6 for plan in self.instalments)
-        return max(usd6 / (until - now), Fraction(daily_usd6, DAY_SECONDS))
-
-    @property
-    def a_day(self) -> int:
-        """The growth in 24 hours at the lasting rate, rounded down."""
-        return int(self.lasting_rate * DAY_SECONDS)
-
-    @property
-    def to_come(self) -> int:
-        """The amount that will still be added, with all instalments, rounded down."""
-        return int(self.added_until(self.rates[-1].since)) + self.held_usd6
-
-    @property
-    def held_usd6(self) -> int:
-        return sum(plan.held_usd6 for plan in self.instalments)
-
-    @property
-    def ends_at(self) -> int:
-        """When all of `to_come` will have been added, if instalments are released on time."""
-        now = self.rates[0].since
-        held = (plan for plan in self.instalments if plan.held_usd6)
-        last_ends = (stream_end(max(plan.last_due_at, now)) for plan in held)
-        return max([self.rates[-1].since, *last_ends])
-
-    def added_until(self, second: int) -> Fraction:
-        """The amount that `rates` add until this Unix time."""
-        periods = pairwise(self.rates)
-        amounts = (max(min(end, second) - start, 0) * usd6 for (start, usd6), (end, _) in periods)
-        return sum(amounts, Fraction())
-
-    def rate_at(self, second: int) -> Fraction:
-        return next(rate.usd6 for rate in reversed(self.rates) if rate.since <= second)
+from rackstream.types import Epoch
 
 
 def stream_rates(share: ShareReading, now: int) -> tuple[Rate, ...]:
@@ -113,22 +37,12 @@ def stream_rates(share: ShareReading, now: int) -> tuple[Rate, ...]:
     return tuple(rates)
 
 
-def running_instalments(
-    plan: InstalmentPlan, now: int, part: Fraction = Fraction(1)
-) -> tuple[InstalmentPlan, ...]:
-    """Return `part` of a cluster's instalments, rounded down; none once the last has streamed."""
-    if not part or not (plan.held_usd6 or now < plan.due_at):
-        return ()
-    held_usd6 = int(plan.held_usd6 * part)
-    return (replace(plan, held_usd6=held_usd6, daily_usd6=int(plan.daily_usd6 * part)),)
-
-
 def paid_to_holders(share: ShareReading, now: int) -> GrowingAmount:
     """Compute the total income streamed to a cluster's holders, and how it will grow."""
     stream = share.stream
     streamed = stream.funded_usd6 * EARNED_SCALE - stream.unstreamed - stream.funding_remainder
-    instalments = running_instalments(share.instalments, now)
-    return GrowingAmount(streamed // EARNED_SCALE, stream_rates(share, now), instalments)
+    paid = GrowingAmount(streamed // EARNED_SCALE, stream_rates(share, now))
+    return share.instalments.added_to(paid)
 
 
 @dataclass(frozen=True, slots=True)

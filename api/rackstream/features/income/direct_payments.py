@@ -1,22 +1,22 @@
-"""Plans payments that reach the holders in daily instalments, and the release of those."""
+"""Builds payments that stream to the holders for the days that they cover."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from rackstream.chain.plan import Plan, Step
+from rackstream.chain.plan import Step
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import IncomeKind
-from rackstream.domain.revenue.instalments import stream_days
 from rackstream.domain.revenue.sale_note import SaleNote
-from rackstream.formatting import utc
+from rackstream.domain.revenue.stream_days import stream_days
+from rackstream.features.instalments.plans import release_terms
 from rackstream.types import DAY_SECONDS, EPOCH_SECONDS
 
 
 @dataclass(frozen=True)
 class DirectPayments:
-    """Builds the payments to one cluster. `age_days` is None if its contracts have no
-    instalments."""
+    """Builds the payments to one cluster. `age_days` is None if its contracts stream every
+    payment for a day."""
 
     platform: Platform
     cluster_id: int
@@ -59,7 +59,7 @@ def with_note(payment: Step, note: SaleNote | None) -> Step:
     return replace(payment, data=payment.data + note.pack()) if note else payment
 
 
-def stream_terms(*day_counts: int) -> list[str]:
+def stream_terms(platform: Platform, *day_counts: int) -> list[str]:
     """Say for how long payments stream, unless that is a day."""
     shortest, longest = min(day_counts, default=1), max(day_counts, default=1)
     if longest == 1:
@@ -67,21 +67,6 @@ def stream_terms(*day_counts: int) -> list[str]:
     days = f"{longest}" if shortest == longest else f"{shortest} to {longest}"
     return [
         "It is distributed at once: running costs, lenders and the reserve first. The holders’"
-        f" part then streams for {days} days."
+        f" part then streams for {days} days.",
+        *release_terms(platform),
     ]
-
-
-def release_step(platform: Platform, cluster_id: int) -> Step:
-    text = f"Release the instalment of cluster {cluster_id} to its holders."
-    return platform.waterfall.step("release", cluster_id, text=text)
-
-
-async def plan_release(platform: Platform, cluster_id: int) -> Plan:
-    """Plan to pass the instalments that are due to the holders' stream."""
-    await platform.cluster(cluster_id)
-    plan = await platform.instalments(cluster_id)
-    if plan.is_releasable(await platform.now()):
-        return Plan.of(release_step(platform, cluster_id))
-    if plan.held_usd6:
-        return Plan(note=f"the next instalment can be released from {utc(plan.releasable_at)}")
-    return Plan(note=f"cluster {cluster_id} has no instalments")

@@ -1,4 +1,4 @@
-"""A payment for several days reaches the holders day by day, through every interface."""
+"""On contract release 0.9.0, a payment for several days reaches the holders day by day."""
 
 from dataclasses import replace
 from functools import partial
@@ -7,10 +7,12 @@ import pytest
 from ape import chain
 
 from rackstream.audit.checks.finding import Outcome
+from rackstream.chain import roles
 from rackstream.chain.abi import contract_abi
 from rackstream.features.income.tasks import DistributionTasks
 from rackstream.formatting import utc
 from tests.support.contracts.scenario import SHARE, USD
+from tests.support.deployments.record import Record, roll_out
 from tests.support.features.auditing import audited
 from tests.support.features.owners import days_later, deployment, get, run_keeper  # noqa: F401
 
@@ -19,6 +21,12 @@ from tests.support.features.owners import days_later, deployment, get, run_keepe
 HOUR = 3_600
 DAY = 86_400
 KEEPER = partial(DistributionTasks, interval_seconds=7 * DAY)
+
+
+@pytest.fixture(scope="module")
+def record(deployer, role_holders, records):
+    list(roll_out(deployer, role_holders, None, records, release="0.9.0"))
+    return Record(records)
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -39,64 +47,43 @@ def invoiced(terminal, system, customer):
     return system.waterfall.instalments(1)
 
 
-def date_in(days):
-    return utc(chain.pending_timestamp + days * DAY)[:10]
-
-
 def held_days(system):
     plan = system.waterfall.instalments(1)
     return plan.heldUsd6 // plan.dailyUsd6 if plan.heldUsd6 else 0
 
 
-def test_pay__no_days__distributes_and_streams_for_a_month(terminal, system, customer):
+def test_pay__no_days__holds_a_month_back_and_names_the_keeper(terminal, system, customer):
     result = terminal.run("income pay 1 --dollars 50000", customer)
 
-    assert "streams for 31 days" in result.stdout + result.stderr
-    assert "income distribute" not in result.stderr
-    assert system.waterfall.state(1).undistributed == 0
+    assert "a keeper must release" in " ".join((result.stdout + result.stderr).split())
     assert held_days(system) == 30
-
-
-def test_pay__earlier_income_waits__gives_its_own_split(terminal, system, customer):
-    terminal.ok(f"income pay 1 --dollars 7000 --first-day {date_in(-1)}", customer)
-
-    paid = terminal.json("income pay 1 --dollars 50000", customer)
-
-    levels = ("operatorUsd6", "tranchesUsd6", "reserveUsd6", "holdersUsd6")
-    assert sum(int(paid[level]) for level in levels) == 50_000 * USD
     distributed = terminal.json("income distribute 1")
-    assert int(distributed["instalmentsUsd6"]) == system.waterfall.instalments(1).heldUsd6 > 0
+    assert int(distributed["instalmentsUsd6"]) == system.waterfall.instalments(1).heldUsd6
 
 
-def test_pay__one_stated_day__holds_nothing_back(terminal, system, customer):
-    terminal.ok(f"income pay 1 --dollars 50000 --first-day {date_in(-1)}", customer)
+def test_claim__an_instalment_is_due__releases_it(terminal, system, invoiced, holder):
+    chain.mine(timestamp=invoiced.dueAt)
 
-    assert system.waterfall.state(1).undistributed == 50_000 * USD
+    assert "now streams" in terminal.ok("income claim", holder)
+    assert held_days(system) == 29
+    assert "now streams" not in terminal.ok("income claim", holder)
 
 
-@pytest.mark.parametrize(
-    ("header", "row", "count"),
-    [("", "", 31), (",period start,period end", ",{first},{last}", 10)],
-    ids=["a bank's row", "an invoice"],
-)
-def test_import__a_line__streams_for_its_days(
-    terminal, system, operator, tmp_path, header, row, count
+def test_move_clock__on_a_local_chain__releases_each_days_instalment(terminal, system, invoiced):
+    terminal.ok("dev advance --days 3")
+
+    assert held_days(system) == 27
+
+
+def test_appoint__two_operators_share_the_office__the_newest_keeps_its_hours(
+    terminal, system, issuer, operator, customer, keeper
 ):
-    period = row.format(first=date_in(-10), last=date_in(-1))
-    path = tmp_path / "income.csv"
-    path.write_text(f"date,amount,reference{header}\n{date_in(0)},20000,INV-1{period}\n")
+    system.authority.grantRole(roles.over(roles.OPERATOR, 1), customer, 0, sender=issuer)
+    days_later(30)
 
-    terminal.ok(f"income import 1 {path}", operator)
+    terminal.ok(f"cluster appoint 1 --power operator --who {keeper}", issuer)
 
-    assert held_days(system) == count - 1
-
-
-def test_sales__an_invoice_for_a_week__keeps_its_note(terminal, system, operator):
-    days = f"--first-day {date_in(-7)} --last-day {date_in(-1)}"
-    terminal.ok(f"income pay 1 --dollars 20000 {days} --model smol --output-tokens 5000", operator)
-
-    assert held_days(system) == 6
-    assert "smol" in terminal.ok("cluster sales 1")
+    assert [term.operator for term in system.registry.operatorTerms(1)] == [operator, customer]
 
 
 def test_status__two_instalments_overlap__shows_one_days_rate(terminal, system, invoiced, keeper):
@@ -191,7 +178,8 @@ def test_notices__releases_are_late__advise_what_releases_them(
 @pytest.fixture
 def eventful(terminal, system, invoiced, customer, keeper):
     """Three payments at other hours, with releases on time, late and very late."""
-    week = f"--first-day {date_in(-7)} --last-day {date_in(-1)}"
+    first_day, last_day = (utc(chain.pending_timestamp - days * DAY)[:10] for days in (7, 1))
+    week = f"--first-day {first_day} --last-day {last_day}"
     for hours, order in [
         (5, f"income pay 1 --dollars 7000 {week}"),
         (19, "income distribute 1"),

@@ -1,0 +1,1 @@
+"""The daily instalments of contract release 0.9.0."""
