@@ -67,7 +67,6 @@ class GpuLease:
         until_epoch: The end of the lease. Ending the lease early lowers it.
         ssh_key: The public key that the holder published. It may be invalid: see `valid_key`.
         was_key_set: Whether the holder has published or revoked a key that applies to this lease.
-        is_key_inherited: Whether `ssh_key` was published for an earlier lease of the stay.
         renews: The lease that the holder has named as the one that this lease continues.
         placements, settlements: Oldest first.
     """
@@ -89,7 +88,6 @@ class GpuLease:
     settlements: tuple[LeaseSettlement, ...] = ()
     early_end: EarlyEnd | None = None
     renews: int | None = None
-    is_key_inherited: bool = False
     was_key_set: bool = False
 
     @property

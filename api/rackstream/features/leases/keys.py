@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 from rackstream.chain.leases.book import LeaseBook, read_book
 from rackstream.chain.leases.contract import Leases
@@ -20,8 +20,7 @@ from rackstream.types import Address, Epoch
 async def plan_key(platform: Platform, sender: Address, lease_id: int, key: SshKey | None) -> Plan:
     """Plan to publish the SSH key of a lease and of the rest of its stay. None revokes it.
 
-    The first step already changes the leases that share the old key, as `LeaseBook` reads keys.
-    Their own steps are for machines that run an older release.
+    One step changes all later leases that share a key, as `LeaseBook` reads keys.
     """
     book = await read_book(platform)
     epoch = epoch_at(await platform.now())
@@ -30,8 +29,14 @@ async def plan_key(platform: Platform, sender: Address, lease_id: int, key: SshK
     stay = stay_from(lease, calendar.renewals)
     # Without any remaining lease, the contract gives the reason.
     remaining = [part for part in stay if part.until_epoch > epoch] or [lease]
-    changed = [part for part in remaining if part.is_key_inherited or not _publishes(part, key)]
-    steps = (_key_step(platform, part.lease_id, key) for part in changed or remaining[:1])
+    changed = [part for part in remaining if not _publishes(part, key)]
+    steps = []
+    reached: set[int] = set()
+    for part in changed or remaining[:1]:
+        if part.lease_id not in reached:
+            lease_ids = [part.lease_id, *(later.lease_id for later in calendar.sharing_key(part))]
+            steps.append(_key_step(platform, lease_ids, key))
+            reached.update(lease_ids)
     terms = list(_warn_of_earlier_keys(calendar, lease, key, epoch))
     terms += [
         grave_risk(f"lease {part.lease_id} has a different key, and loses it too.")
@@ -43,7 +48,7 @@ async def plan_key(platform: Platform, sender: Address, lease_id: int, key: SshK
 
 async def plan_first_key(platform: Platform, sender: Address, lease_id: int, key: SshKey) -> Plan:
     """Plan to publish the key of a lease that was just rented. Other leases keep theirs."""
-    return Plan.of(_key_step(platform, lease_id, key))
+    return Plan.of(_key_step(platform, [lease_id], key))
 
 
 async def plan_kept_key(platform: Platform, sender: Address, lease_id: int, renews: int) -> Plan:
@@ -57,7 +62,7 @@ async def plan_kept_key(platform: Platform, sender: Address, lease_id: int, rene
     # Nobody but its holder may be given another lease's key.
     key = old.valid_key if old.holder == sender else None
     comment = RENEWS + str(renews).encode() if key and ending_together(book, old) else b""
-    return Plan.of(_key_step(platform, lease_id, key, comment))
+    return Plan.of(_key_step(platform, [lease_id], key, comment))
 
 
 def ending_together(book: LeaseBook, lease: GpuLease) -> list[GpuLease]:
@@ -74,12 +79,14 @@ def _publishes(lease: GpuLease, key: SshKey | None) -> bool:
     return lease.valid_key == key if key else not lease.ssh_key
 
 
-def _key_step(platform: Platform, lease_id: int, key: SshKey | None, comment: bytes = b"") -> Step:
+def _key_step(
+    platform: Platform, lease_ids: Sequence[int], key: SshKey | None, comment: bytes = b""
+) -> Step:
+    """Set the key of the first lease. The others are named, because they follow it."""
     action = "Revoke the SSH key" if key is None else f"Publish the SSH key {key.fingerprint}"
     line = b"" if key is None else key.line.encode() + comment
-    return platform.get(Leases).step(
-        "setKey", lease_id, line, text=f"{action} of lease {lease_id}."
-    )
+    leases = f"lease{'s' if lease_ids[1:] else ''} {', '.join(map(str, lease_ids))}"
+    return platform.get(Leases).step("setKey", lease_ids[0], line, text=f"{action} of {leases}.")
 
 
 def _warn_of_earlier_keys(

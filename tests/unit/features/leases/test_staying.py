@@ -130,10 +130,8 @@ def test_set_key__extended_lease__changes_the_rest_of_the_stay(terminal, contrac
     revoked = terminal.json("lease set-key 1 --revoke", customer)
 
     assert "the old key still works until" in only_later["terms"][0]
-    assert [step["text"] for step in revoked["steps"]] == [
-        "Revoke the SSH key of lease 1.",
-        "Revoke the SSH key of lease 2.",
-    ]
+    assert [step["text"] for step in revoked["steps"]] == ["Revoke the SSH key of leases 1, 2."]
+    assert terminal.json("lease view 2")["sshKey"] == ""
     assert terminal.json("lease extend 1 --hours 24 --again", customer)["result"]["sshKey"] == ""
 
 
