@@ -63,6 +63,8 @@ abstract contract StreamScene {
     /// @dev Bound the scene by the invariant, and bring the stream there.
     function _open(OpenStream stream, Scene calldata scene, uint256 last, uint256[] memory ends) internal {
         prover.assume(scene.from / BOUNDARY == last);
+        // Both values, without twice the paths.
+        prover.assume(scene.isClosed == (last % 2 == 1));
         OpenStream.State memory state = _state(scene, last, ends);
         prover.assume(scene.fundedUsd6 <= MAX_FUNDED);
         for (uint256 i; i < ends.length; ++i) {

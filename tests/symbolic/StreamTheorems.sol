@@ -230,11 +230,11 @@ contract StreamTheorems is StreamScene {
         assert(both(holds, later.index.fundedUsd6 == scene.fundedUsd6 + funding.amountUsd6));
     }
 
-    /// @dev The rule: after its days, and less than four hours later for one day, or a day later for more.
+    /// @dev The rule: after its days, rounded up to four hours for one day, and to midnight for more. As an equation of
+    ///      a quotient, which halmos then knows.
     function _endsAt(uint256 from, Funding memory funding) private pure returns (bool) {
-        uint256 earliest = from + funding.dayCount * STREAM;
         uint256 grid = funding.dayCount == 1 ? BOUNDARY : STREAM;
-        return both(earliest <= funding.end * BOUNDARY, funding.end * BOUNDARY < earliest + grid);
+        return (from + funding.dayCount * STREAM + grid - 1) / grid == funding.end * BOUNDARY / grid;
     }
 
     /// @dev `ends` and `end`, ascending and each once.

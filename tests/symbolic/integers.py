@@ -20,6 +20,9 @@ from dataclasses import dataclass
 
 import z3
 
+LARGE_DIVISOR = 10**6
+"""The smallest supply of shares, which bounds every quotient by the supply."""
+
 PATIENCE_MS = 2_000
 """For each attempt to exclude a wrap. One that is not excluded, but could, costs time alone."""
 
@@ -234,6 +237,10 @@ class _Translation:
         else:
             nothing = z3.And(quotient.value == 0, remainder.value == 0)
             self._state(z3.If(below.value == 0, nothing, euclid))
+        if below.low < LARGE_DIVISOR <= below.high:
+            # This follows, but the solver finds a linear fact far sooner than it derives one.
+            is_bounded = quotient.value * LARGE_DIVISOR + remainder.value <= above.value
+            self._state(z3.Implies(below.value >= LARGE_DIVISOR, is_bounded))
         return quotient, remainder
 
     def _joined(self, parts: list[z3.BitVecRef]) -> Number:
