@@ -7,12 +7,12 @@ import gzip
 import threading
 import tracemalloc
 import zlib
+from compression import zstd
 from contextlib import AsyncExitStack, suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import httpx
 import pytest
-import zstandard
 
 from rackstream.domain.telemetry.gpu_set import MAX_MANIFEST_BYTES
 from rackstream.errors import reason_of
@@ -33,7 +33,7 @@ PAGES = {
     "/redirect": (302, {"Location": "/full"}, LARGEST_BODY + b"!"),
     "/cut.gz": (200, GZIP, gzip.compress(LARGEST_BODY)[:-9]),
     "/plain.gz": (200, GZIP, b"plain text"),
-    "/over.zst": (200, {"Content-Encoding": "zstd"}, zstandard.compress(LARGEST_BODY * 2)),
+    "/over.zst": (200, {"Content-Encoding": "zstd"}, zstd.compress(LARGEST_BODY * 2)),
 }
 
 

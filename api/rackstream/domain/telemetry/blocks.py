@@ -18,11 +18,11 @@ Energy counters are stored as all lower 32 bits, then all upper 32 bits, which c
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from compression import zstd
 from dataclasses import dataclass
 from typing import Any, Final
 
 import numpy as np
-import zstandard
 from numpy.typing import NDArray
 
 from rackstream.domain.telemetry.packed_batches import batch_starts
@@ -50,6 +50,11 @@ _SAMPLE: Final = {
 }
 _RUN: Final = {"length": "<u4", "gpu": "<u4", "at_ms": "<u8", "xid": "<u2"}
 _VALUES: Final = {name: kind for name, kind in _SAMPLE.items() if name not in _RUN}
+_ZSTD_OPTIONS: Final[dict[int, int]] = {
+    zstd.CompressionParameter.compression_level: 1,
+    zstd.CompressionParameter.checksum_flag: True,
+}
+
 _MEASURED: Final = ("count", "received_at_ms")
 _SIGNED: Final = ("cluster_id", "agent", "sequence", "through_ms", "energy_source", "signature")
 _PACKED_HEADER: Final = np.dtype(list(_HEADER.items()))
@@ -115,7 +120,7 @@ class BatchColumns:
     @classmethod
     def from_block(cls, block: Block) -> BatchColumns:
         """Decode a block. If the block has no `signatures` part, the result lacks the columns in
-        `_SIGNED`. Raises zstandard.ZstdError if the block is damaged."""
+        `_SIGNED`. Raises zstd.ZstdError if the block is damaged."""
         roots = np.frombuffer(block.roots, "V32")
         read = _reader(block.samples)
         headers = {name: read(_HEADER[name], len(roots)) for name in _MEASURED}
@@ -209,16 +214,15 @@ def items_at(data: bytes | memoryview, offsets: NDArray[Any], kind: np.dtype[Any
 
 def _frame(columns: Iterable[NDArray[Any]]) -> bytes:
     parts = [column.tobytes() for column in columns]
-    compressor = zstandard.ZstdCompressor(level=1, write_checksum=True)
-    frame = compressor.compressobj(sum(map(len, parts)))
+    frame = zstd.ZstdCompressor(options=_ZSTD_OPTIONS)
+    frame.set_pledged_input_size(sum(map(len, parts)))
     # Each column gets its own compression table. Columns of hashes are only copied.
-    end = zstandard.COMPRESSOBJ_FLUSH_BLOCK
-    return b"".join([frame.compress(part) + frame.flush(end) for part in parts]) + frame.flush()
+    return b"".join([frame.compress(part, frame.FLUSH_BLOCK) for part in parts]) + frame.flush()
 
 
 def _reader(frame: bytes) -> Callable[[str, int], NDArray[Any]]:
     """Decompress a frame, and return a function that reads its columns one after another."""
-    content = zstandard.decompress(frame)
+    content = zstd.decompress(frame)
     at = 0
 
     def read(kind: str, length: int) -> NDArray[Any]:

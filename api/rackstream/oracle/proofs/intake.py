@@ -16,6 +16,7 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from compression import zstd
 from dataclasses import dataclass, replace
 from typing import Final, NamedTuple, Protocol
 
@@ -201,12 +202,10 @@ def _examine(
 ) -> tuple[list[Verdict], dict[bytes, Chip], bytes]:
     """Verify the reports in `own`, which is the proof reduced to its agent's own GPUs. Return the
     verdicts, the newly certified chips, and the whole proof as a compressed line of JSON."""
-    import zstandard
-
     is_line = body.isascii() and body.splitlines() == [body] and b"\0" not in body
     line = body if is_line else parse_proof(body).to_json()
     verdicts, chips = judge(own, family, domain, certified=certified)
-    return verdicts, chips, zstandard.compress(line, 1)
+    return verdicts, chips, zstd.compress(line, 1)
 
 
 def _check_load(proof: Proof, stored: Sequence[JudgedProof]) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Collection, Mapping
+from compression import zstd
 from typing import Any, Final
 
 from rackstream.domain.attestation.admission import Claim, JudgedProof, Verdict, claims_in
@@ -130,12 +131,9 @@ class ProofStore:
 
     async def bodies(self, ids: Collection[Digest]) -> list[bytes]:
         """Load the JSON of the stored proofs with these ids, sorted by id."""
-        import zstandard
-
         query = "select body from proofs where id = any(%(ids)s) order by id"
         return [
-            zstandard.decompress(body)
-            for (body,) in await self._database.fetch(query, ids=list(ids))
+            zstd.decompress(body) for (body,) in await self._database.fetch(query, ids=list(ids))
         ]
 
     async def claims(
