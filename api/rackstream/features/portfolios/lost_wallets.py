@@ -164,7 +164,7 @@ class LostWalletReader:
         ]
         found += [
             (ClusterId(cluster_id), f"any claims of {lost}, which it replaced")
-            for cluster_id, lost in account.recoveries.replaced_by(wallet)
+            for cluster_id, lost in account.investor.recoveries.replaced_by(wallet)
         ]
         if any(due.kind is DueKind.SHARE_LOAN for due in account.dues):
             # Only the total is known, so name each cluster in which the wallet had a loan.

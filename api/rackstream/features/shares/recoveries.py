@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable
+from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from rackstream.types import Address
@@ -75,3 +76,30 @@ class Recoveries:
         # The id 0 stands for all clusters without a recovery.
         wallets = (self.taxed_with(cluster_id, holder) for cluster_id in (0, *self._by_cluster))
         return set[Address]().union(*wallets) - {holder}
+
+
+@dataclass(frozen=True)
+class Owner:
+    """An investor's wallet, with the lost wallets for which it acts at one block."""
+
+    address: Address
+    recoveries: Recoveries = field(compare=False)
+
+    @property
+    def replaced(self) -> list[tuple[int, Address]]:
+        """The lost wallets for which it acts, each with its cluster."""
+        return self.recoveries.replaced_by(self.address)
+
+    def wallets_in(self, cluster_id: int) -> set[Address]:
+        """Return the wallets for which it acts in a cluster; none if it was replaced there."""
+        return self.recoveries.wallets_of(cluster_id, self.address)
+
+    def names_in(self, cluster_id: int) -> set[Address]:
+        """Return the wallets in whose names it can claim. A lost wallet still can in its own."""
+        return {self.address, *self.wallets_in(cluster_id)}
+
+    def acts_for(self, cluster_id: int, wallet: Address) -> bool:
+        return self.recoveries.current(cluster_id, wallet) == self.address
+
+    def is_replaced_in(self, cluster_id: int) -> bool:
+        return not self.acts_for(cluster_id, self.address)

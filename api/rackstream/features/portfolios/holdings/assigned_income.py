@@ -14,6 +14,7 @@ from rackstream.concurrency import map_concurrently
 from rackstream.features.clusters.reader.blocks import MAX_CLUSTERS, BlockReader
 from rackstream.features.notices.reader import NoticeReader
 from rackstream.features.shares.contract import WHOLE
+from rackstream.features.shares.recoveries import Owner
 from rackstream.kit.caches import cached
 from rackstream.types import Address, ClusterId
 
@@ -43,16 +44,15 @@ class AssignedIncomeReader:
         self._platform = platform
         self._notices = notices
 
-    async def read(self, reading: BlockReader, wallet: Address) -> list[AssignedIncome]:
-        """List what is assigned to `wallet`, and to the lost wallets that it has replaced."""
+    async def read(self, reading: BlockReader, owner: Owner) -> list[AssignedIncome]:
+        """List what is assigned to `owner`, and to the lost wallets that it has replaced."""
         block = reading.block
         # Only pledged shares can assign their income, and most platforms never allow a pledge.
         if not (await self._notices.roles.members(block)).was_used(roles.ENCUMBRANCER_ROLE):
             return []
-        recoveries = await self._notices.orders.recoveries(block)
 
         async def read_cluster(cluster_id: ClusterId) -> list[AssignedIncome]:
-            names = {wallet, *recoveries.wallets_of(cluster_id, wallet)}
+            names = owner.names_in(cluster_id)
             share = await self._platform.share(cluster_id)
             events = await (await self._assignments(cluster_id)).until(block.number)
             pairs = {(event.fields["owner"], event.fields["payee"]) for event in events}
