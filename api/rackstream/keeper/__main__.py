@@ -19,13 +19,25 @@ from functools import partial
 import httpx
 
 from rackstream.chain import deployments
+from rackstream.chain.leases.contract import Leases
 from rackstream.chain.platform import Platform
+from rackstream.chain.record.directory import Directory
+from rackstream.features.leases.tasks import describe_lack_of_reporters
+from rackstream.formatting import counted
 from rackstream.http.limited import AsyncLimitedClient
 from rackstream.keeper.app import create_app
 from rackstream.keeper.keeper import Keeper
 from rackstream.keeper.planned_gas import planned_day
 from rackstream.service.preflight import chain, host
-from rackstream.service.preflight.findings import Finding, good, noted, report, run_steps, unchecked
+from rackstream.service.preflight.findings import (
+    Finding,
+    bad,
+    good,
+    noted,
+    report,
+    run_steps,
+    unchecked,
+)
 from rackstream.service.web import request_log
 from rackstream.service.web.server import listen, serve
 from rackstream.service_command import clock_of, exit_status, load_settings, service_parser
@@ -53,17 +65,32 @@ async def _examine(settings: KeeperSettings) -> AsyncIterator[Finding]:
         yield port
         if is_running:
             yield await check_budget(http, f"http://{host.address_of(settings)}")
-        plan = partial(planned_day, Platform(client, deployment).registry, settings.interval_s)
+        platform = Platform(client, deployment)
+        plan = partial(planned_day, platform.registry, settings.interval_s)
         contract = deployment.contracts["Waterfall"]
         for findings in (
             chain.nodes(client, settings.prefix),
             chain.deployed(client, deployment),
             run_steps({"balance": lambda: host.balance(settings, client, account, plan)}),
+            run_steps({"reporters": partial(check_reporters, settings, platform)}),
             host.database(settings, client, account, contract, "keeper", is_running=is_running),
         ):
             async for finding in findings:
                 yield finding
     await client.close()
+
+
+async def check_reporters(settings: KeeperSettings, platform: Platform) -> Finding:
+    """Check that the keeper knows enough reporters to settle leases."""
+    if platform.find(Leases) is None:
+        return good("reporters", "none are needed: the platform has no leases")
+    directory = Directory(platform.client, platform.oracle.address, settings.platform_url)
+    if not settings.reporters:
+        await directory.refresh()
+    urls = settings.reporters or directory.reporter_urls
+    if lack := await describe_lack_of_reporters(platform, urls):
+        return bad("reporters", f"{directory.failure}; {lack}" if directory.failure else lack)
+    return good("reporters", f"{counted(len(urls), 'URL')} to ask for the statements of leases")
 
 
 async def check_budget(http: httpx.AsyncClient, url: str) -> Finding:

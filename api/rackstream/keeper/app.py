@@ -37,10 +37,10 @@ operations.get("/livez", summary="Liveness")(get_livez)
 
 @operations.get("/readyz", summary="Readiness", responses={503: {}})
 async def get_readyz(request: Request) -> Response:
-    """Returns 200 if the database, chain and disk work and the account can pay for gas. Otherwise
-    returns 503 with the reasons. `warnings` lists pauses, and problems with loans, consents and
-    leases, which do not stop the keeper. `isOverBudget` is true while the daily gas budget is used
-    up."""
+    """Returns 200 if the database, chain and disk work, the account can pay for gas, and enough
+    reporters are known to settle the open leases. Otherwise returns 503 with the reasons.
+    `warnings` lists pauses, and problems with loans, consents and leases, which do not stop the
+    keeper. `isOverBudget` is true while the daily gas budget is used up."""
     keeper: Keeper = request.app.state.keeper
     failures = await keeper.failures()
     return JSONResponse(

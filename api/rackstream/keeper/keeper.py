@@ -103,7 +103,7 @@ class Keeper:
         context = TaskContext(platform, self.address, settings.least_usd6, self.metrics.registry)
         self._directory = Directory(client, platform.oracle.address, settings.platform_url)
         self._follows = bool(settings.platform_url and not settings.reporters)
-        reporters = self._directory.reporter_urls if self._follows else settings.reporters
+        reporters = settings.reporters or self._directory.reporter_urls
         self._finders = task_finders(settings, context, self._http, reporters)
         self._runtime = Runtime(
             settings=settings,
@@ -144,7 +144,10 @@ class Keeper:
         """Return the problems that prevent the keeper from working now, by subject."""
         if not self._is_started:
             return {"start": "not connected yet"}
-        return await self._runtime.failures()
+        failures = await self._runtime.failures()
+        for finder in self._finders:
+            failures |= finder.failures
+        return failures
 
     @property
     def warnings(self) -> tuple[str, ...]:

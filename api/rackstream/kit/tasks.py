@@ -110,6 +110,8 @@ class TaskFinder:
         self.context = context
         self.platform = context.platform
         self.warnings: tuple[str, ...] = ()
+        self.failures: dict[str, str] = {}
+        """The problems that stop this finder's work, by subject. They fail `/readyz`."""
         self.planned: dict[str, Task] = {}
         self._searched_at = 0
 

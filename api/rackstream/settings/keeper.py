@@ -47,7 +47,8 @@ class KeeperSettings(DirectorySettings, ServiceSettings):
     below the cluster's book value, and none while income is paused or for a day afterwards."""
 
     reporters: NodeUrls = Field((), max_length=2 * MAX_REPORTERS)
-    """URLs of the reporters, separated by commas. The keeper needs their data to settle leases."""
+    """URLs of the reporters, separated by commas. The keeper needs them to settle leases. Default:
+    those that PLATFORM_URL publishes."""
 
     lease_hours: int = Field(24, ge=1, le=168)
     """Settle a lease whenever it has this many final but unsettled hours. A lease is also settled

@@ -91,7 +91,7 @@ EVENTS: Final[Mapping[str, Mapping[str, tuple[str, str | None]]]] = {
         "setKey": ("KeySet", "holder"),
         "end": ("Ended", "holder"),
         "payRefund": ("RefundPaid", "holder"),
-        "settleOverdue": ("Settled", None),
+        "settle": ("Settled", None),
         "passRent": ("RentPassed", None),
     },
     "Waterfall": {

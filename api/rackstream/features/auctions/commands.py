@@ -15,7 +15,8 @@ if TYPE_CHECKING:
     from rackstream.types import Address
 
 _CURE_ROUNDS: Final = 7
-"""A cure moves money, pays up to four loans, ends the auction, and reports the result."""
+"""A cure moves money, pays up to four loans, ends the auction, and reports the result. Rounds that
+settle leases do not count: a long lease takes one for each week."""
 
 auction = Noun("auction", "Bid for a whole cluster, or force the sale of one in default.")
 
@@ -121,20 +122,26 @@ async def close(run: Run, cluster_id: int) -> None:
 async def cure(run: Run, cluster_id: int, rank: int | None, pay_rest: bool) -> None:
     """Pay a late loan from the cluster's pending funds, and end its forced auction.
 
-    This distributes unsettled rent, due prepayments, stuck payments and undistributed income. It
-    costs only gas. If a default remains, the command says how much is missing.
+    This settles leases with the reporters' statements. It then distributes the rent, due
+    prepayments, stuck payments and undistributed income. It costs only gas. If a default remains,
+    the command says how much is missing.
     """
+    from rackstream.chain.leases.contract import Leases
     from rackstream.features.auctions.cure import cure as plan_cure
     from rackstream.types import ClusterId
 
     await run.platform.cluster(cluster_id)
-    for _ in range(_CURE_ROUNDS):
+    leases = run.platform.find(Leases)
+    rounds = 0
+    while rounds < _CURE_ROUNDS:
         plan = await plan_cure(
             run.platform, run.address, ClusterId(cluster_id), rank, pays_rest=pay_rest
         )
-        await run.send(plan)
+        sent = await run.send(plan)
         if not plan.steps:
             return
+        if not (leases and sent.events(leases, "Settled")):
+            rounds += 1
     run.warn(
         "New money keeps arriving, so the cure may be incomplete. Check `rackstream auction view"
         f" {cluster_id}`. `rackstream loan repay` pays a loan directly."

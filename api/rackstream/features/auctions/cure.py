@@ -1,23 +1,33 @@
 """Plans the end of a loan's default. An auction forced by that default can then end.
 
-The cluster's own waiting money is moved first. The payer is asked only for what is still missing.
+1. Settle the cluster's leases with the reporters' statements, so that lessees get their refunds.
+2. Distribute the cluster's waiting money.
+3. Ask the payer for what is still missing.
 """
 
 from __future__ import annotations
 
-from dataclasses import replace
+from collections.abc import Sequence
+from dataclasses import dataclass, field, replace
 from typing import Final
 
 from rackstream.chain.contracts.prepayments import BLOCKED_WARNING
-from rackstream.chain.plan import Plan, Summary
+from rackstream.chain.plan import Plan, Step, Summary
 from rackstream.chain.platform import Platform
+from rackstream.chain.views import Block
+from rackstream.concurrency import map_concurrently
+from rackstream.domain.leases.gpu_lease import GpuLease
 from rackstream.domain.terms import Risk, grave_risk, ordinary_risk
-from rackstream.features.auctions.messages import describe_waiting
+from rackstream.errors import NoStatement
+from rackstream.features.auctions.messages import describe_waiting, list_waiting
 from rackstream.features.auctions.plans import describe_expiry, ending
 from rackstream.features.auctions.reader import AuctionReader, Sale, Stage
 from rackstream.features.auctions.waiting import Waiting, cure_usd6
+from rackstream.features.leases.plans import stated_settlement
+from rackstream.features.leases.tasks import PARALLEL_LEASES
 from rackstream.features.loans.plans.lending import repay
 from rackstream.features.loans.reader.loans import read_loans
+from rackstream.features.shares.payment_risks import PaymentRisks
 from rackstream.formatting import dollars
 from rackstream.option_names import switch
 from rackstream.types import Address, ClusterId
@@ -49,16 +59,20 @@ async def cure(
     waiting = Waiting(now=block.time)
     if any(loan.late_days for loan in loans):
         waiting = await reader.waiting.read(block, cluster_id)
-    if waiting.steps:
+    settling = await _settling(platform, block, waiting.leases)
+    if settling.steps or waiting.steps:
         rest_usd6 = waiting.cures_usd6(loans)[rank - 1] if rank in defaulted else 0
-        plan = _moving(cluster_id, waiting, rest_usd6, is_forced=is_forced)
-        return replace(plan, later=()) if rest_usd6 and not pays_rest else plan
+        later = _after_moving(cluster_id, rest_usd6, is_forced=is_forced)
+        if rest_usd6 and not pays_rest:
+            later = []
+        return _moving(cluster_id, waiting, settling.steps, later)
     if rank not in defaulted:
-        return _without_default(sale, rank, block.time)
+        return _without_default(sale, rank, block.time, settling.obstacles)
     usd6 = cure_usd6(defaulted[rank], block.time)
     is_sold = bool(sale and sale.is_sold)
     if not pays_rest:
-        return Plan(note=_SOLD if is_sold else _still_in_default(rank, usd6))
+        notes = [_SOLD] if is_sold else [*settling.obstacles, _still_in_default(rank, usd6)]
+        return Plan(note="\n".join(notes))
     plan = await repay(platform, payer, cluster_id, rank, usd6)
     ended = "this default"
     if sale and is_forced and len(defaulted) == 1:
@@ -66,9 +80,49 @@ async def cure(
         ended = "the default and the auction"
     return replace(
         plan,
-        terms=_payment_terms(usd6, waiting, is_sold=is_sold),
+        terms=[*_payment_terms(usd6, waiting, is_sold=is_sold), *settling.obstacles],
         summary=Summary("Pay", "the arrears of", usd6, [("It ends", ended)], cluster_id),
     )
+
+
+@dataclass(slots=True)
+class _Settling:
+    """The next settlement of each lease. `obstacles` say why other leases have none."""
+
+    steps: list[Step] = field(default_factory=list)
+    obstacles: list[str] = field(default_factory=list)
+
+
+async def _settling(platform: Platform, block: Block, leases: Sequence[GpuLease]) -> _Settling:
+    """Ask the reporters for the leases' statements. A cure never settles without one: a reporter
+    that is out of reach for a minute would cost the lessee its refund."""
+    settling = _Settling()
+    if not leases:
+        return settling
+    urls = await platform.reporters.find_urls()
+    risks = PaymentRisks(platform)
+
+    async def settlement_or_obstacle(lease: GpuLease) -> Step | str:
+        name = f"Lease {lease.lease_id} stays unsettled"
+        if await risks.is_lost(block, lease.holder):
+            return f"{name}: its refund would go to a lost wallet, until the lease is transferred."
+        command = f"rackstream lease settle {lease.lease_id}"
+        overdue = f"`{command} --overdue` takes rent that is over 14 days old, without refunds."
+        try:
+            step = await stated_settlement(platform, lease, urls)
+        except NoStatement as failure:
+            return (
+                f"{name}: {failure.message}. Run `{command}` with one `--reporter URL` for each"
+                f" reporter. If they cannot agree, {overdue}"
+            )
+        return step or f"{name}: its next hour has no final report. If none comes, {overdue}"
+
+    for outcome in await map_concurrently(settlement_or_obstacle, leases, PARALLEL_LEASES):
+        if isinstance(outcome, Step):
+            settling.steps.append(outcome)
+        else:
+            settling.obstacles.append(outcome)
+    return settling
 
 
 def _is_forced(sale: Sale | None) -> bool:
@@ -76,11 +130,11 @@ def _is_forced(sale: Sale | None) -> bool:
     return bool(sale and sale.lot and sale.lot.facility)
 
 
-def _without_default(sale: Sale | None, rank: int, now: int) -> Plan:
+def _without_default(sale: Sale | None, rank: int, now: int, obstacles: Sequence[str]) -> Plan:
     """Plan to end an auction whose default is already cured, if there is one."""
     step = ending(sale, now) if sale and sale.stage(now) is Stage.CURED else None
     note = f"Loan {rank} is not in default." if rank else "No loan is in default."
-    return Plan.of(step, note=note)
+    return Plan.of(step, note="\n".join([*obstacles, note]))
 
 
 def _still_in_default(rank: int, usd6: int) -> str:
@@ -113,17 +167,28 @@ def _payment_terms(usd6: int, waiting: Waiting, *, is_sold: bool) -> list[Risk]:
     return terms
 
 
-def _moving(cluster_id: int, waiting: Waiting, rest_usd6: int, *, is_forced: bool) -> Plan:
-    terms = [describe_waiting(waiting.money)]
-    if waiting.is_prepaid_blocked:
-        terms.append(BLOCKED_WARNING)
-    if waiting.forfeits_refunds:
-        terms.append(
-            ordinary_risk("overdue hours of leases count as delivered, without any refund.")
-        )
+def _moving(
+    cluster_id: int, waiting: Waiting, settlements: Sequence[Step], later: Sequence[str]
+) -> Plan:
+    """Plan the settlements, or else the distribution. Both have the same terms, so that one
+    confirmation covers them."""
+    if settlements:
+        later = ["Settle any further hours, and distribute the pending funds.", *later]
+    facts = [
+        ("Pending", list_waiting(waiting.money)),
+        ("This step costs you", "only the network fee"),
+    ]
+    usd6 = waiting.money.total_usd6 if settlements else waiting.moved_usd6 - waiting.overdue_usd6
+    return Plan(
+        settlements or waiting.steps,
+        terms=[BLOCKED_WARNING] if waiting.is_prepaid_blocked else [],
+        later=later,
+        summary=Summary("Distribute", "the pending funds of", usd6, facts, cluster_id),
+    )
+
+
+def _after_moving(cluster_id: int, rest_usd6: int, *, is_forced: bool) -> list[str]:
     later = [f"Pay the rest, about {dollars(rest_usd6)}, if you agree."] if rest_usd6 else []
     if is_forced:
         later.append(describe_expiry(cluster_id))
-    facts = [("This step costs you", "only the network fee")]
-    summary = Summary("Distribute", "the pending funds of", waiting.moved_usd6, facts, cluster_id)
-    return Plan(waiting.steps, terms, later=later, summary=summary)
+    return later

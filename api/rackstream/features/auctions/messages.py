@@ -111,13 +111,18 @@ def describe_appraisal(appraisal: Appraisal) -> str:
     if not appraisal.cure_usd6:
         return text
     curing = f"Curing the default costs {cure} today. Anybody can repay that."
-    if appraisal.waiting.steps:
+    if appraisal.waiting.can_move:
         curing = describe_own_cure(appraisal.rest_usd6)
     return " ".join(filter(None, [text, describe_waiting(appraisal.waiting.money), curing]))
 
 
 def describe_waiting(money: WaitingMoney) -> str:
     """Name the cluster's money that has not been distributed. Empty if there is none."""
+    parts = list_waiting(money)
+    return f"The cluster’s own money is waiting: {parts}." if parts else ""
+
+
+def list_waiting(money: WaitingMoney) -> str:
     amounts = {
         "unsettled rent": money.rent_usd6,
         "recent rent that needs the reporters’ statement": money.recent_rent_usd6,
@@ -125,12 +130,11 @@ def describe_waiting(money: WaitingMoney) -> str:
         "stuck payments": money.stuck_usd6,
         "undistributed income": money.undistributed_usd6,
     }
-    parts = [
+    return "; ".join(
         f"{dollars(usd6, decimals=0)} of {name}"
         for name, usd6 in amounts.items()
         if usd6 >= MIN_USD6
-    ]
-    return f"The cluster’s own money is waiting: {'; '.join(parts)}." if parts else ""
+    )
 
 
 def describe_own_cure(rest_usd6: int) -> str:

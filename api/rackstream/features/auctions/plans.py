@@ -160,7 +160,7 @@ async def close(platform: Platform, sender: Address, cluster_id: int) -> Plan:
     risks = [grave_risk(f"{reason}.") for reason in reasons if reason]
     if sale.is_call_due(now):
         return Plan.of(step, terms=[_LAST_CALL, *risks], title="Make the last call")
-    if curable and sale.appraisal and sale.appraisal.waiting.steps:
+    if curable and sale.appraisal and sale.appraisal.waiting.can_move:
         raise BidRefused(curable, value=sale.stage(now).value)
     outcome = f"The cluster is retired. The price pays {describe_division(sale.division)}."
     return Plan.of(step, terms=[outcome, *risks])
@@ -171,12 +171,10 @@ def own_cure(sale: Sale) -> str | None:
     appraisal = sale.appraisal
     if not (sale.lot and sale.lot.facility and appraisal and appraisal.could_cure_itself):
         return None
-    remedy = f"run `rackstream auction cure {sale.cluster_id}`"
-    if not appraisal.waiting.steps and appraisal.waiting.money.recent_rent_usd6:
-        remedy = "run `rackstream lease settle` for its leases"
     return (
         f"{dollars(appraisal.waiting_usd6)} of the cluster’s income is not distributed yet, and"
-        f" could end the loan default without a sale: {remedy} first"
+        f" could end the loan default without a sale: run `rackstream auction cure"
+        f" {sale.cluster_id}` first"
     )
 
 

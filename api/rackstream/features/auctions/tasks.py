@@ -71,7 +71,7 @@ class AuctionTasks(TaskFinder):
         is_call_due = sale.is_call_due(block.time)
         is_closing = is_call_due or sale.stage(block.time) is Stage.CLOSING
         moves = _moves(sale, block) if is_closing or own_cure(sale) else []
-        held = is_closing and await self._reason_to_wait(sale, has_moves=bool(moves))
+        held = is_closing and await self._reason_to_wait(sale)
         self._held.labels(cluster_id).set(bool(held))
         name = f"{cluster_id}/{sale.number}"
         if sale.lot is None:
@@ -92,15 +92,16 @@ class AuctionTasks(TaskFinder):
         delay = _MOVING_SECONDS if moves else 0
         return [*moves, Task(f"{verb}-auction/{name}", step, delay)] if step else moves
 
-    async def _reason_to_wait(self, sale: Sale, *, has_moves: bool) -> str | None:
+    async def _reason_to_wait(self, sale: Sale) -> str | None:
         if self._closes_any:
-            return own_cure(sale) if has_moves else None
+            return own_cure(sale) if sale.appraisal and sale.appraisal.waiting.can_move else None
         return await pause(self.platform) or own_cure(sale) or low_bid(sale)
 
 
 def _moves(sale: Sale, block: Block) -> list[Task]:
     """Plan to distribute the money that waits during a forced auction. A step that needs an earlier
-    one may be dropped, and is then found again by the next search."""
+    one may be dropped, and is then found again by the next search.
+    `LeaseTasks` settles the leases."""
     if not (sale.lot and sale.lot.facility and sale.appraisal):
         return []
     return [

@@ -19,6 +19,7 @@ from rackstream.chain.leases.contract import Leases
 from rackstream.chain.plan import Step
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block, WaterfallState
+from rackstream.domain.leases.gpu_lease import GpuLease
 from rackstream.domain.revenue.prepayments import Prepaid
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
 from rackstream.features.clusters.outlook import cost_terms
@@ -44,7 +45,7 @@ def cure_usd6(loan: LoanReading, now: int, paid_usd6: int = 0) -> int:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class WaitingMoney:
-    """Undistributed money, by where it waits. Anybody can move all but `recent_rent_usd6`.
+    """Undistributed money, by where it waits.
 
     Attributes:
         rent_usd6: Rent that is settled but not passed on, or overdue for settlement.
@@ -79,20 +80,32 @@ class WaitingMoney:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Waiting:
-    """A cluster's waiting money at the Unix time `now`. The `steps` distribute `moved_usd6` of it.
-    `forfeits_refunds` is set if they settle leases without a statement of their downtime.
-    If `is_prepaid_blocked`, prepaid revenue cannot be released, and is not counted."""
+    """A cluster's waiting money at the Unix time `now`.
+
+    Attributes:
+        leases: The leases with unsettled rent. Settling them takes the reporters' statements,
+            because a settlement without one forfeits the lessee's refund.
+        steps: The calls that distribute all other money that can be moved.
+        moved_usd6: The money that anybody can move now, including `overdue_usd6` of rent.
+        is_prepaid_blocked: Whether prepaid revenue cannot be released, and so is not counted.
+    """
 
     money: WaitingMoney = field(default_factory=WaitingMoney)
     now: int
+    leases: Sequence[GpuLease] = ()
     steps: Sequence[Step] = ()
     moved_usd6: int = 0
-    forfeits_refunds: bool = False
+    overdue_usd6: int = 0
     is_prepaid_blocked: bool = False
 
+    @property
+    def can_move(self) -> bool:
+        """Whether anybody can distribute some of the money now, even without the reporters."""
+        return bool(self.steps) or self.overdue_usd6 >= MIN_USD6
+
     def cures_usd6(self, loans: Sequence[LoanReading]) -> list[int]:
-        """Estimate what curing each loan would still cost after the steps."""
-        parts = self._divided(loans, self.moved_usd6 if self.steps else 0)
+        """Estimate what curing each loan would still cost after moving the money."""
+        parts = self._divided(loans, self.moved_usd6 if self.can_move else 0)
         return [
             cure_usd6(loan, self.now, usd6) if loan.is_in_default else 0
             for loan, usd6 in zip(loans, parts, strict=True)
@@ -113,9 +126,10 @@ class Waiting:
 
 @dataclass(slots=True)
 class _Rent:
-    movable_usd6: int = 0
+    settled_usd6: int = 0
+    overdue_usd6: int = 0
     recent_usd6: int = 0
-    settlements: list[Step] = field(default_factory=list)
+    leases: list[GpuLease] = field(default_factory=list)
 
 
 class WaitingReader:
@@ -149,7 +163,7 @@ class WaitingReader:
         if is_prepaid_blocked:
             prepaid = Prepaid()
         money = WaitingMoney(
-            rent_usd6=rent.movable_usd6,
+            rent_usd6=rent.settled_usd6 + rent.overdue_usd6,
             recent_rent_usd6=rent.recent_usd6,
             prepaid_usd6=prepaid.due_usd6,
             stuck_usd6=sum(payment.amount_usd6 for payment in stuck),
@@ -159,8 +173,8 @@ class WaitingReader:
         is_paused = block.time < paused_until
         steps = []
         if not is_paused:
-            if rent.movable_usd6 >= MIN_USD6:
-                steps += [*rent.settlements, platform.get(Leases).pass_rent(cluster_id)]
+            if rent.settled_usd6 >= MIN_USD6:
+                steps.append(platform.get(Leases).pass_rent(cluster_id))
             steps += release_steps(platform, cluster_id, prepaid.worth_releasing(MIN_USD6))
             steps += [forwarding(platform, payment) for payment in stuck]
         if steps or state.undistributed >= MIN_USD6:
@@ -168,15 +182,16 @@ class WaitingReader:
         return Waiting(
             money=money,
             now=block.time,
+            leases=() if is_paused else rent.leases,
             steps=steps,
             moved_usd6=state.undistributed if is_paused else money.movable_usd6,
-            forfeits_refunds=bool(rent.settlements) and not is_paused,
+            overdue_usd6=0 if is_paused else rent.overdue_usd6,
             is_prepaid_blocked=is_prepaid_blocked,
         )
 
     async def _rent(self, block: Block, cluster_id: ClusterId) -> _Rent:
         book = await self._leases.leases(block)
-        rent = _Rent(movable_usd6=book.due_usd6(cluster_id))
+        rent = _Rent(settled_usd6=book.due_usd6(cluster_id))
         now = epoch_at(block.time)
         for lease in book.leases_in(cluster_id):
             earned_usd6 = lease.unsettled_before_usd6(now)
@@ -185,10 +200,9 @@ class WaitingReader:
             contract = self._platform.get(Leases)
             until = await contract.read("overdueUntil", lease.lease_id, block=block.number)
             overdue_usd6 = lease.unsettled_before_usd6(until)
-            rent.movable_usd6 += overdue_usd6
+            rent.overdue_usd6 += overdue_usd6
             rent.recent_usd6 += earned_usd6 - overdue_usd6
-            if overdue_usd6:
-                rent.settlements.append(contract.settle_overdue(lease.lease_id))
+            rent.leases.append(lease)
         return rent
 
     @cached_property

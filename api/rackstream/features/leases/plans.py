@@ -9,7 +9,15 @@ from typing import Final
 from rackstream.chain.contracts import ZERO_ADDRESS
 from rackstream.chain.leases.book import PostedLeaseOffer, read_book
 from rackstream.chain.leases.contract import LeaseOffer, Leases
-from rackstream.chain.plan import NEXT_BLOCK, SENDING_SECONDS, OutOfDate, Plan, Summary, unrepeated
+from rackstream.chain.plan import (
+    NEXT_BLOCK,
+    SENDING_SECONDS,
+    OutOfDate,
+    Plan,
+    Step,
+    Summary,
+    unrepeated,
+)
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import ClusterStatus
 from rackstream.domain.leases.calendar import GpuCalendar
@@ -315,16 +323,27 @@ async def plan_settlement(
     """Plan to settle some or all of a lease's final hours. This needs the reporters' signed
     statement of the lease's downtime. Raises NoStatement if they do not agree on one."""
     lease = (await read_book(platform)).lease(lease_id)
+    return Plan.of(
+        await stated_settlement(platform, lease, reporter_urls),
+        note=f"Lease {lease_id} has no unsettled hour that is final.",
+    )
+
+
+async def stated_settlement(
+    platform: Platform, lease: GpuLease, reporter_urls: Sequence[str]
+) -> Step | None:
+    """Build a lease's next settlement from the reporters' statement; None if no unsettled hour is
+    final. Raises NoStatement."""
     contract = platform.get(Leases)
     until = min((await platform.oracle.reading(lease.cluster_id)).epoch + 1, lease.until_epoch)
     if until <= lease.settled_until_epoch:
-        return Plan(note=f"Lease {lease_id} has no unsettled hour that is final.")
+        return None
     domain = leases_domain(platform.chain_id, contract.address)
     async with AsyncLimitedClient() as http:
         agreed = await StatementCollector(http, reporter_urls, domain).collect(
             lease, Epoch(until), await platform.oracle.reporters()
         )
-    return Plan.of(contract.settle(agreed.statement, agreed.signatures))
+    return contract.settle(agreed.statement, agreed.signatures)
 
 
 async def plan_overdue_settlement(platform: Platform, sender: Address, lease_id: int) -> Plan:

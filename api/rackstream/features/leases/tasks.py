@@ -23,6 +23,7 @@ import httpx
 from rackstream.chain.leases.book import LeaseBook, LeaseReader
 from rackstream.chain.leases.contract import Leases
 from rackstream.chain.plan import Step
+from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
 from rackstream.concurrency import map_concurrently
 from rackstream.domain.leases.gpu_lease import GpuLease
@@ -32,6 +33,7 @@ from rackstream.domain.telemetry.reports import quorum
 from rackstream.errors import NoStatement
 from rackstream.features.leases.reader.statements import StatementCollector
 from rackstream.features.shares.payment_risks import PaymentRisk, PaymentRisks
+from rackstream.formatting import counted
 from rackstream.kit.tasks import REPORTERS_SECONDS, Task, TaskContext, TaskFinder
 from rackstream.types import Address, ClusterId, Epoch
 
@@ -94,6 +96,9 @@ class LeaseTasks(TaskFinder):
             if all(task.can_wait for task in of_leases):
                 tasks += self._payouts(book, cluster_id, is_last=not leases)
         self.warn("lease not settled", sorted(warnings)[:_MAX_WARNINGS])
+        is_needed = not all(lease.is_settled for lease in book.leases.values())
+        lack = is_needed and await describe_lack_of_reporters(self.platform, self._reporter_urls)
+        self.failures = {"reporters": lack} if lack else {}
         return tasks
 
     async def _lease_tasks(
@@ -173,6 +178,19 @@ class LeaseTasks(TaskFinder):
     def _task(self, purpose: str, step: Step, amount_usd6: int) -> Task:
         """Build a task. Small amounts get low priority, so tiny leases cannot use up the gas."""
         return Task(purpose, step, can_wait=amount_usd6 < self.context.min_usd6)
+
+
+async def describe_lack_of_reporters(platform: Platform, urls: Sequence[str]) -> str | None:
+    """Say what to set if a keeper with these reporters' URLs could never reach a quorum."""
+    reporters = await platform.oracle.reporters()
+    needed = quorum(len(reporters)) if reporters else 0
+    if len(urls) >= needed:
+        return None
+    return (
+        f"settling a lease takes {counted(needed, 'reporter')}, but the keeper knows"
+        f" {counted(len(urls), 'URL')}: set RACKSTREAM_KEEPER_PLATFORM_URL to the platform's"
+        " address, or list all reporters in RACKSTREAM_KEEPER_REPORTERS"
+    )
 
 
 def _held_back(lease: GpuLease, risk: PaymentRisk) -> str:

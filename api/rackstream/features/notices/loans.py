@@ -26,7 +26,7 @@ from rackstream.types import BPS, EPOCH_SECONDS
 
 
 def _move_action(cluster_id: int, rank: int, waiting: Waiting) -> Action | None:
-    if not waiting.steps:
+    if not waiting.can_move:
         return None
     command = f"rackstream auction cure {cluster_id} --loan {rank}"
     path = f"/cluster/{cluster_id}/loans"

@@ -1,11 +1,20 @@
 """A cluster is not sold for a default that its own money could cure."""
 
+import re
+from functools import partial
+
+import httpx
 import pytest
 from ape import chain
 
+from rackstream.chain.record.reporter_queries import ReporterQueries
+from rackstream.domain.leases.lease_statement import LeaseStatement, leases_domain
+from rackstream.domain.signing.signatures import Signer
 from rackstream.features.auctions.tasks import AuctionTasks
 from rackstream.formatting import utc
+from tests.support.contracts.oracle import ReporterGroup, reporter_keys
 from tests.support.contracts.scenario import USD
+from tests.support.features.gpu_leases import answer_of
 from tests.support.features.owners import (  # noqa: F401
     call_last,
     days_later,
@@ -20,19 +29,47 @@ from tests.support.website.pages import text_of
 
 
 @pytest.fixture
+def reporters(recorded_scenario, monkeypatch):
+    """Publishes four reporters. They state an hour at a time, with one of eight GPUs missing."""
+    leases = recorded_scenario.system.leases
+    signers = {
+        f"reporter-{number}": Signer(bytes(key.key)) for number, key in enumerate(reporter_keys(4))
+    }
+    send = httpx.AsyncClient.send
+
+    async def answer_as_reporter(client, request, **options):
+        if request.url.host not in signers:
+            return await send(client, request, **options)
+        if not request.url.path.endswith("/statement"):
+            return httpx.Response(404, request=request)
+        first = leases.lease(1).settledUntilEpoch
+        statement = LeaseStatement(1, first, first + 1, 3_600)
+        domain = leases_domain(31337, leases.address)
+        return httpx.Response(200, json=answer_of(signers[request.url.host], statement, domain))
+
+    async def find_urls(_):
+        return [f"http://{host}" for host in signers]
+
+    monkeypatch.setattr(httpx.AsyncClient, "send", answer_as_reporter)
+    monkeypatch.setattr(ReporterQueries, "find_urls", find_urls)
+
+
+@pytest.fixture
 def auction_with_waiting_money(
-    terminal, financed_cluster, recorded_scenario, customer, operator, relayer
+    terminal, financed_cluster, recorded_scenario, customer, operator, relayer, keeper
 ):
     """Lets rent or a prepayment wait for 100 days. By then, a forced auction can close."""
 
-    def wait(*, rent=0, prepaid=0, first_day=0, days=200):
+    def wait(*, rent=0, prepaid=0, first_day=0, hours=4_800, reported_hours=0):
         recorded_scenario.give_usd(customer, 10**6 * USD)
         recorded_scenario.give_usd(relayer, 250_000 * USD)
         if rent:
             start = utc((chain.pending_timestamp // 3_600 + 2 + 24 * first_day) * 3_600)[:16]
-            size = f"--gpus 8 --hours {24 * days} --start '{start}'"
+            size = f"--gpus 8 --hours {hours} --start '{start}'"
             offer = terminal.json(f"lease offer 1 --price {rent} {size}", operator)["offerId"]
             terminal.ok(f"lease rent {offer} {size}", customer)
+        group = ReporterGroup(recorded_scenario.system.oracle, tuple(reporter_keys(4)), keeper)
+        financed_cluster.raised.measure(group, reported_hours)
         if prepaid:
             terminal.ok(f"income prepay 1 --dollars {prepaid} --days 200", customer)
         days_later(70)
@@ -128,11 +165,11 @@ def test_cure__waiting_money_is_too_little__asks_only_for_the_rest(
 
 
 def test_cure__on_the_page__takes_a_wallet_through_every_step(
-    terminal, auction_with_waiting_money, get, holder
+    terminal, auction_with_waiting_money, reporters, get, holder
 ):
     """Rent of $2 per GPU-hour and a prepayment wait. The page offers one transaction at a time,
     until that money has reached the loan and the auction has ended."""
-    auction_with_waiting_money(rent=2, prepaid=200_000)
+    auction_with_waiting_money(rent=2, hours=2, reported_hours=4, prepaid=200_000)
     actions = []
     step = {"hasMore": True}
     while step["hasMore"] and len(actions) < 9:  # The limit only prevents an endless loop.
@@ -150,13 +187,52 @@ def test_cure__on_the_page__takes_a_wallet_through_every_step(
 
 def test_keeper__only_recent_rent_could_cure__does_not_sell(auction_with_waiting_money, run_keeper):
     """A lease ran from day 90 to day 99 of 100, and its rent is not settled yet."""
-    auction_with_waiting_money(rent=90, first_day=90, days=9)
+    auction_with_waiting_money(rent=90, first_day=90, hours=9 * 24)
 
     sent, warnings = run_keeper(AuctionTasks)
 
     assert sent == []
     assert run_keeper.metric("auction_held") == 1
-    assert "lease settle" in warnings
+    assert "auction cure 1" in warnings
+
+
+def test_cure__overdue_lease_had_downtime__refunds_what_the_reporters_prove(
+    terminal, auction_with_waiting_money, reporters, recorded_scenario, customer, holder
+):
+    """The lease's eight hours take eight statements."""
+    system = recorded_scenario.system
+    auction_with_waiting_money(rent=3, hours=8, reported_hours=10)
+    before = system.stablecoin.balanceOf(customer)
+
+    terminal.ok("auction cure 1", holder)
+
+    assert system.stablecoin.balanceOf(customer) - before == 8 * 3 * USD
+    assert system.waterfall.state(1).received == 8 * 7 * 3 * USD
+    assert system.waterfall.state(1).undistributed == 0
+
+
+def test_cure__no_statement_for_overdue_rent__leaves_it_and_names_the_step_that_takes_it(
+    terminal, auction_with_waiting_money, recorded_scenario, holder
+):
+    auction_with_waiting_money(rent=4_000, hours=4, reported_hours=4)
+    assert "auction cure 1" in terminal.refused("auction close 1", holder)
+
+    output = " ".join(terminal.ok("auction cure 1", holder).split())
+
+    assert "no reporter's URL is known" in output
+    assert recorded_scenario.system.waterfall.state(1).received == 0
+    terminal.ok(re.search(r"`rackstream (lease settle 1 --overdue)`", output)[1], holder)
+    terminal.ok("auction cure 1", holder)
+    assert terminal.json("auction view 1")["stage"] == "none"
+
+
+def test_keeper__overdue_rent_could_cure__neither_sells_nor_forfeits_the_refund(
+    auction_with_waiting_money, run_keeper
+):
+    """The keeper's lease tasks settle it, after they have asked the reporters."""
+    auction_with_waiting_money(rent=4_000, hours=4)
+
+    assert run_keeper(partial(AuctionTasks, closes_any=True))[0] == []
 
 
 def test_cure__late_loan_with_stuck_and_undistributed_income__catches_up(

@@ -24,6 +24,9 @@ from rackstream.features.leases.extension import plan_extension
 from rackstream.features.leases.tasks import LeaseTasks
 from rackstream.gateway.inference.monitors.cluster_monitor import ClusterMonitor
 from rackstream.gateway.inference.monitors.lease_monitor import DRAIN_SECONDS, LeaseMonitor
+from rackstream.keeper.__main__ import check_reporters
+from rackstream.service.preflight.findings import Verdict
+from rackstream.settings import KeeperSettings
 from tests.support.chain.isolation import restored_chain
 from tests.support.clock import ManualClock
 from tests.support.contracts.enforcement import ALL, REFERENCE, attest_replacement
@@ -147,6 +150,30 @@ def test_poll__two_hours_are_unsettled__exports_their_age(run_async, client, rec
 
     gauge = "rackstream_keeper_lease_unsettled_hours"
     assert context.metrics.get_sample_value(gauge, {"cluster": "1"}) == 2
+
+
+@pytest.mark.parametrize(("urls", "failures"), [((), ["reporters"]), (["http://reporter"], [])])
+def test_poll__a_lease_is_open__fails_unless_a_quorum_of_reporters_is_known(
+    run_async, client, record, keeper, urls, failures
+):
+    context = task_context(client, record.deployment, keeper.address)
+    finder = LeaseTasks(context, http=AsyncMock(), reporter_urls=urls, every_hours=3)
+
+    run_async(finder.poll())
+
+    assert list(finder.failures) == failures
+
+
+def test_check_reporters__no_url_is_known__is_bad_until_they_are_set(run_async, client, record):
+    platform = Platform(client, record.deployment)
+    unset = KeeperSettings.model_construct()
+    listed = KeeperSettings.model_construct(reporters=("http://reporter",))
+
+    finding = run_async(check_reporters(unset, platform))
+
+    assert finding.verdict is Verdict.BAD
+    assert "RACKSTREAM_KEEPER_PLATFORM_URL" in finding.text
+    assert run_async(check_reporters(listed, platform)).verdict is Verdict.GOOD
 
 
 def test_due__overdue_hours__count_as_delivered_only_after_asking(
