@@ -118,7 +118,8 @@ def lose_machine(site):
 
 def pay_insurance(site):
     site.platform.fund(OPERATOR, 65_000)
-    site.by(OPERATOR, "income pay 1 --dollars 65000 --one-off --ref claim-1")
+    site.by(OPERATOR, "loan repay 1 --total 10000")
+    site.by(OPERATOR, "income pay 1 --dollars 55000 --one-off --ref claim-1")
 
 
 def raise_costs(site):

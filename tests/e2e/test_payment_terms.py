@@ -5,6 +5,7 @@ from datetime import timedelta
 import pytest
 
 import rackstream
+from rackstream.errors import Conflict
 
 USD = 10**6
 MONTH = 9_072
@@ -59,9 +60,12 @@ def test_estimates__late_invoices_a_prepayment_and_insurance__show_the_true_rent
     run(30)
     pay_month(1)
     # DAILY gets two insurance payments. Neither counts as rent, though only one is marked.
-    marked = platform.pay("DAILY", 9_000, ref="claim", one_off=True)
-    assert "lenders get only the instalments" in str(marked)
-    marked.send()
+    # Its loan must be repaid first.
+    with pytest.raises(Conflict, match=r"repay_loan\(3, '9000.00', loan=1\)"):
+        platform.pay("DAILY", 9_000, ref="claim", one_off=True)
+    platform.fund("TEST::0", 20_000)
+    platform.repay_loan("DAILY", "20000.00", loan=1).send()
+    platform.pay("DAILY", 9_000, ref="claim", one_off=True).send()
     assert not platform.pay("DAILY", 9_000, ref="claim").send().transactions
     unmarked = platform.pay("DAILY", 260_000)
     assert "mark it with one_off=True" in str(unmarked)

@@ -28,7 +28,7 @@ ROLES: Final = {
     "Borrower": "share_loans borrow repay",
     "Customer": "leases price_index rent extend end_lease pay prepay prepayments"
     " refund_prepayments",
-    "Issuer": "create_cluster pay_holders propose_loan refinance cure approve_change"
+    "Issuer": "create_cluster pay_holders propose_loan refinance repay_loan cure approve_change"
     " execute_change",
     "Operator": "offer_gpus assign_gpus withdraw_costs",
     "Officer": "freeze recover orders confirm execute add_prepayments",

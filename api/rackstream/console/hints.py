@@ -32,6 +32,7 @@ VERB_OF_COMMAND: Final = {
     "legal-order confirm": "confirm",
     "legal-order execute": "execute",
     "legal-order list": "orders",
+    "loan repay": "repay_loan",
     "loan view": "loan",
     "offering unsubscribe": "unsubscribe",
     "offering view": "offering",

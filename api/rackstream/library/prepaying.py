@@ -98,8 +98,9 @@ async def _mint_and_prepay(run: Run, draft: Draft, again: bool) -> None:
         deposit = await plan_deposit(platform, draft.cluster_id, new)
         if deposit.steps:
             minting = await mint(platform, minter.address, run.address, missing_usd6)
+            later = [step.text for step in deposit.steps]
             # Planning the deposit again would not give the steps that mint.
-            plan = replace(deposit, steps=minting.steps, later=[deposit.steps[0].text], replan=None)
+            plan = replace(deposit, steps=minting.steps, later=later, replan=None)
             await run.send(plan, again=again, signer=minter)
     await commands.send_prepayment(run, draft, again=again)
 

@@ -1,19 +1,24 @@
-"""Computes what is due of a cluster's prepaid revenue. Mirrors `Prepayments.sol`."""
+"""Computes what is due of a cluster's prepaid revenue, as `Prepayments.sol` does, and how much of
+a payment is kept back there."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
 from typing import Final
 
+from rackstream.domain.revenue.outside_income import is_kept_back, kept_back_line, unpack_line
 from rackstream.domain.revenue.revenue_audit import Payment, Source
 from rackstream.domain.telemetry.epochs import epoch_at
-from rackstream.types import DAY_SECONDS, Address
+from rackstream.types import DAY_HOURS, DAY_SECONDS, Address
 
 MIN_USD6: Final = 100 * 10**6
 MAX_DAYS: Final = 6 * 366
 
 _MIN_WAIT_SECONDS: Final = 600
+
+_MIN_REST_USD6: Final = 10**6
+"""A dollar of each payment is never kept back, because its own transaction marks it as paid."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -41,6 +46,11 @@ class Prepayment:
         """The days since 1970 that the period touches."""
         return range(self.starts_at // DAY_SECONDS, -(-self.ends_at // DAY_SECONDS))
 
+    @property
+    def is_kept_back(self) -> bool:
+        """Whether it is a part of an ordinary payment, and so no revenue of its own period."""
+        return is_kept_back(self.ref) and self.refund_to is None
+
     def is_firm(self, *, is_offered: bool) -> bool:
         """Whether the payer cannot get the money back. An issuer without an offering can retire its
         cluster at will, which triggers the refunds."""
@@ -49,6 +59,14 @@ class Prepayment:
     def earned_down_usd6(self, second: int) -> int:
         elapsed = max(min(second, self.ends_at) - self.starts_at, 0)
         return self.amount_usd6 * elapsed // (self.ends_at - self.starts_at)
+
+    def rest_from(self, second: int) -> Prepayment:
+        """Return the prepayment without what it has earned by a Unix time within its period. The
+        rest is never below the smallest prepayment."""
+        usd6 = max(self.amount_usd6 - self.earned_down_usd6(second), MIN_USD6)
+        if usd6 >= self.amount_usd6:
+            return self
+        return replace(self, amount_usd6=usd6, starts_at=second)
 
     def time_of(self, earned_usd6: int) -> int:
         """Return the first second at which this much is earned."""
@@ -63,7 +81,10 @@ class Prepayment:
         return range(first, max(stop, first + 1))
 
     def as_payment(self, now: int) -> Payment:
-        """Return the whole prepayment as one payment, dated at its latest hour up to `now`."""
+        """Return the whole prepayment as one payment, dated at its latest hour up to `now`. A part
+        that was kept back has the date and period of its payment instead."""
+        if self.is_kept_back:
+            return self._as_part_of_payment()
         first = epoch_at(self.starts_at)
         return Payment(
             epoch_at(max(min(now, self.ends_at), self.deposited_at)),
@@ -73,6 +94,19 @@ class Prepayment:
             is_direct=True,
             period=range(first, max(epoch_at(self.ends_at), first + 1)),
             prepaid_in=epoch_at(self.deposited_at),
+        )
+
+    def _as_part_of_payment(self) -> Payment:
+        line = kept_back_line(self.ref)
+        _, days = unpack_line(line) or (None, range(0))
+        return Payment(
+            epoch_at(self.deposited_at),
+            self.payer,
+            self.amount_usd6,
+            source=Source.OUTSIDE,
+            is_direct=True,
+            period=range(days.start * DAY_HOURS, days.stop * DAY_HOURS) or None,
+            line=line if days else None,
         )
 
 
@@ -154,3 +188,40 @@ class Prepaid:
             if 100 * left_usd6 < unearned_usd6:
                 return prepayment.ends_at
         return None
+
+
+def uncovered_need(
+    daily_usd6: int, days: range, prepayments: Sequence[Prepayment]
+) -> tuple[range, int]:
+    """Return the days from the first one that the prepayments do not cover, and the amount that
+    covers each of them if it is released evenly. One day's surplus goes to the holders, so it
+    covers no other day."""
+    lacks_usd6 = {day: daily_usd6 - _released_usd6(prepayments, day) for day in days}
+    # Less than a hundredth is the drift of interest, and takes months to add up to a day.
+    first = next((day for day in days if 100 * lacks_usd6[day] > daily_usd6), days.stop)
+    period = range(first, days.stop)
+    return period, len(period) * max(lacks_usd6.values())
+
+
+def _released_usd6(prepayments: Sequence[Prepayment], day: int) -> int:
+    start = day * DAY_SECONDS
+    return sum(
+        held.earned_down_usd6(start + DAY_SECONDS) - held.earned_down_usd6(start)
+        for held in prepayments
+    )
+
+
+def divide_kept_down[Key](kept_usd6: int, payments_usd6: Mapping[Key, int]) -> dict[Key, int]:
+    """Take an amount from payments, in proportion and in whole dollars. A payment gives nothing if
+    its part would be less than the smallest prepayment."""
+    giving = sorted(payments_usd6, key=payments_usd6.__getitem__, reverse=True)
+    total_usd6 = sum(payments_usd6.values())
+
+    def part_down(key: Key) -> int:
+        usd6 = payments_usd6[key]
+        part_usd6 = min(kept_usd6 * usd6 // total_usd6, usd6 - _MIN_REST_USD6)
+        return part_usd6 - part_usd6 % 10**6
+
+    while giving and part_down(giving[-1]) < MIN_USD6:
+        total_usd6 -= payments_usd6[giving.pop()]
+    return {key: part_down(key) for key in giving}

@@ -10,7 +10,6 @@ import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
-from math import ceil
 from typing import Final
 
 from rackstream.audit.stuck_payments import StuckPayment, StuckPaymentFinder
@@ -18,18 +17,18 @@ from rackstream.chain.contracts.prepayments import is_blocked, read_prepaid, rel
 from rackstream.chain.leases.contract import Leases
 from rackstream.chain.plan import Step
 from rackstream.chain.platform import Platform
-from rackstream.chain.views import Block, WaterfallState
+from rackstream.chain.views import Block
 from rackstream.domain.leases.gpu_lease import GpuLease
 from rackstream.domain.revenue.prepayments import Prepaid
-from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
-from rackstream.features.clusters.outlook import cost_terms
+from rackstream.domain.telemetry.epochs import epoch_at
+from rackstream.features.income.debts import unpaid_costs_usd6
 from rackstream.features.income.plans.waterfall import distribution_step
 from rackstream.features.leases.reader.cache import LeaseCache
 from rackstream.features.loans.reader.loans import LoanReading
 from rackstream.features.payments.plans import forwarding
 from rackstream.formatting import UNIT
 from rackstream.kit.caches import cached
-from rackstream.types import DAY_SECONDS, ClusterId, Epoch
+from rackstream.types import DAY_SECONDS, ClusterId
 
 MIN_USD6: Final = UNIT
 """Smaller amounts are not worth a transaction, or a mention."""
@@ -168,7 +167,7 @@ class WaitingReader:
             prepaid_usd6=prepaid.due_usd6,
             stuck_usd6=sum(payment.amount_usd6 for payment in stuck),
             undistributed_usd6=state.undistributed,
-            costs_usd6=await self._unpaid_costs(block, cluster_id, state),
+            costs_usd6=await unpaid_costs_usd6(platform, block, cluster_id, state),
         )
         is_paused = block.time < paused_until
         steps = []
@@ -216,16 +215,3 @@ class WaitingReader:
         return [
             paid for paid in found if paid.open_at <= block.time and paid.amount_usd6 >= MIN_USD6
         ]
-
-    async def _unpaid_costs(
-        self, block: Block, cluster_id: ClusterId, state: WaterfallState
-    ) -> int:
-        """A Waterfall before release 0.9.0 reports no cost until its first income or distribution.
-        The highest possible cost stands in for it then."""
-        if state.received or state.operator_shortfall:
-            return state.operator_shortfall
-        registry = self._platform.registry
-        first, _ = await registry.epoch_range(cluster_id, block=block.number)
-        spec, _ = await registry.spec_at(cluster_id, epoch_at(block.time), block=block.number)
-        seconds = max(block.time - epoch_start(Epoch(first)), 0) if first else 0
-        return ceil(cost_terms(spec).max_cost(seconds))

@@ -1,17 +1,32 @@
-"""Reads a cluster's past payments, so that `pay`, `prepay` and `import` never repeat one."""
+"""Reads a cluster's past payments, so that `pay`, `prepay` and `import` never repeat one.
+
+Two kinds of payment go to two contracts, and are joined again here:
+
+| payment | first transaction | second transaction |
+|---|---|---|
+| with a part that is kept back | deposits that part | pays the rest |
+| a prepayment whose period has begun | pays the earned part | deposits the rest |
+"""
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Sequence
-from dataclasses import replace
-from typing import Final
+from dataclasses import dataclass, field, replace
+from typing import Final, NamedTuple
 
 from rackstream.chain.contracts import DecodedEvent, totals
 from rackstream.chain.contracts.prepayments import Prepayments, read_prepaid
 from rackstream.chain.plan import Plan
 from rackstream.chain.platform import Platform
-from rackstream.domain.revenue.outside_income import is_sales_line, line_id, payment_id, unpack_line
+from rackstream.domain.revenue.outside_income import (
+    is_sales_line,
+    line_id,
+    pack_kept_back,
+    payment_id,
+    unpack_line,
+)
+from rackstream.domain.revenue.prepayments import Prepayment
 from rackstream.domain.terms import ordinary_risk
 from rackstream.errors import EventsUnavailable
 from rackstream.features.income.repeats import PastWires, Wire
@@ -23,15 +38,98 @@ _MAX_TIMED: Final = 100
 """Only this many payments are compared by their arrival, because each can take a request."""
 
 
+class DirectPayment(NamedTuple):
+    """An `IncomeReceived` event. `usd6` includes the part that was kept back."""
+
+    event: DecodedEvent
+    usd6: int
+
+    @property
+    def payer(self) -> Address:
+        return Address(self.event.fields["payer"])
+
+    @property
+    def ref(self) -> bytes:
+        return bytes(self.event.fields["ref"])
+
+
+@dataclass(slots=True)
+class PastPayments:
+    """Both lists are oldest first. They leave out releases, and a part that was kept back from a
+    payment that has not followed yet."""
+
+    direct: list[DirectPayment] = field(default_factory=list)
+    prepayments: list[Prepayment] = field(default_factory=list)
+    _kept_usd6: dict[tuple[Address, bytes], int] = field(default_factory=dict)
+    _counts: Counter[tuple[Address, bytes]] = field(default_factory=Counter)
+
+    def kept_back_ref(self, payer: Address, ref: bytes) -> bytes:
+        """Return the reference for the kept part of the payer's next payment with `ref`."""
+        return pack_kept_back(ref, self._counts[payer, pack_kept_back(ref, 0)])
+
+    def kept_back_usd6(self, payer: Address, ref: bytes) -> int:
+        """Return what is already kept back from the payer's next payment with `ref`."""
+        return self._kept_usd6.get((payer, self.kept_back_ref(payer, ref)), 0)
+
+    def add_deposit(self, deposit: Prepayment) -> None:
+        if deposit.is_kept_back:
+            self._kept_usd6[deposit.payer, deposit.ref] = deposit.amount_usd6
+        else:
+            self.prepayments.append(deposit)
+
+    def add_income(self, event: DecodedEvent) -> None:
+        """Add the next event, after all deposits."""
+        payment = DirectPayment(event, event.fields["amountUsd6"])
+        kept_usd6 = self.kept_back_usd6(payment.payer, payment.ref)
+        self._counts[payment.payer, pack_kept_back(payment.ref, 0)] += 1
+        self.direct.append(payment._replace(usd6=payment.usd6 + kept_usd6))
+
+    def join_earned_parts(self) -> None:
+        """Move each payment of a prepayment's first days into that prepayment."""
+        places = {
+            (rest.payer, payment_id(rest.ref), rest.starts_at): place
+            for place, rest in enumerate(self.prepayments)
+        }
+        others = []
+        for payment in self.direct:
+            key, days = unpack_line(payment.ref) or (b"", range(0))
+            place = places.pop((payment.payer, key, days.stop * DAY_SECONDS), None)
+            if place is None:
+                others.append(payment)
+                continue
+            rest = self.prepayments[place]
+            self.prepayments[place] = replace(
+                rest,
+                amount_usd6=rest.amount_usd6 + payment.usd6,
+                starts_at=days.start * DAY_SECONDS,
+            )
+        self.direct = others
+
+
+async def read_past_payments(platform: Platform, cluster_id: int) -> PastPayments:
+    """Raises MissingEvents."""
+    past = PastPayments()
+    releaser = platform.find(Prepayments)
+    events = await totals.income(platform, cluster_id).events()
+    for deposit in (await read_prepaid(platform, cluster_id)).prepayments:
+        past.add_deposit(deposit)
+    for event in events:
+        if not (releaser and event.fields["payer"] == releaser.address):
+            past.add_income(event)
+    past.join_earned_parts()
+    return past
+
+
 async def paid_with(platform: Platform, cluster_id: int, reference: bytes) -> Counter[Address]:
     """Sum what each account has paid, imported or prepaid under a reference, for whichever days.
     Raises MissingEvents."""
     key = payment_id(reference)
     paid = Counter[Address]()
-    for event in await totals.income(platform, cluster_id).events():
-        if payment_id(event.fields["ref"]) == key:
-            paid[event.fields["payer"]] += event.fields["amountUsd6"]
-    for prepayment in (await read_prepaid(platform, cluster_id)).prepayments:
+    past = await read_past_payments(platform, cluster_id)
+    for payment in past.direct:
+        if payment_id(payment.ref) == key:
+            paid[payment.payer] += payment.usd6
+    for prepayment in past.prepayments:
         if payment_id(prepayment.ref) == key:
             paid[prepayment.payer] += prepayment.amount_usd6
     return paid
@@ -88,14 +186,11 @@ async def _read(
     `payers`, everybody's payments are read."""
     payments: dict[bytes, Paid] = {}
     timed = []
-    releaser = platform.find(Prepayments)
-    for event in reversed(await totals.income(platform, cluster_id).events()):
-        if releaser and event.fields["payer"] == releaser.address:
-            continue
+    past = await read_past_payments(platform, cluster_id)
+    for event, usd6 in reversed(past.direct):
         if payers is not None and event.fields["payer"] not in payers:
             continue
         key = payment_id(event.fields["ref"])
-        usd6 = event.fields["amountUsd6"]
         paid = payments.setdefault(key, Paid())
         paid.top_ups_usd6 = paid.usd6
         paid.usd6 += usd6
@@ -106,13 +201,12 @@ async def _read(
                 paid.wires.append(Wire.for_days(usd6, paid.days))
         days = stated[1] if stated else None
         if usd6 in amounts and (days is None or len(days) > 1):
-            timed.append((paid, event, days))
+            timed.append((paid, event, usd6, days))
         if key in aliases and paid.on_day is None:
-            paid.on_day = await _time_of(platform, event) // DAY_SECONDS
-    for paid, event, days in timed[:_MAX_TIMED]:
-        second = await _time_of(platform, event)
-        paid.wires.append(Wire.sent_at(event.fields["amountUsd6"], second, days))
-    for prepayment in (await read_prepaid(platform, cluster_id)).prepayments:
+            paid.on_day = await time_of(platform, event) // DAY_SECONDS
+    for paid, event, usd6, days in timed[:_MAX_TIMED]:
+        paid.wires.append(Wire.sent_at(usd6, await time_of(platform, event), days))
+    for prepayment in past.prepayments:
         if payers is not None and prepayment.payer not in payers:
             continue
         key = payment_id(prepayment.ref)
@@ -127,5 +221,5 @@ async def _read(
     return payments
 
 
-async def _time_of(platform: Platform, event: DecodedEvent) -> int:
+async def time_of(platform: Platform, event: DecodedEvent) -> int:
     return event.log.time or (await platform.client.block(event.log.block_number)).time

@@ -110,8 +110,8 @@ class _Parties:
         rent = [paid for paid in payments if paid.prepaid_in is None]
         for prepayment in prepaid.prepayments:
             is_firm = prepayment.is_firm(is_offered="sponsor" in self.offices)
-            is_own = prepayment.payer in self.officers
-            rent.append(replace(prepayment.as_payment(prepaid.now), is_firm=is_firm and not is_own))
+            is_firm = is_firm and not (prepayment.payer in self.officers or prepayment.is_kept_back)
+            rent.append(replace(prepayment.as_payment(prepaid.now), is_firm=is_firm))
         return self.unrelated(rent)
 
 
@@ -185,6 +185,7 @@ class PayerReader:
             prepayments=[
                 prepayment
                 for prepayment in prepaid.open
+                if not prepayment.is_kept_back
                 if parties.unrelated([prepayment.as_payment(prepaid.now)])
             ],
         )

@@ -2,24 +2,32 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 
 from rackstream.chain.contracts import ZERO_ADDRESS
 from rackstream.chain.contracts.prepayments import Prepayments, read_prepaid
 from rackstream.chain.plan import Plan, Step, Summary, rechecked
 from rackstream.chain.platform import Platform
-from rackstream.chain.views import ClusterStatus
+from rackstream.chain.views import ClusterStatus, IncomeKind
+from rackstream.domain.revenue.outside_income import pack_line_id, payment_id, unpack_line
 from rackstream.domain.revenue.prepayments import MAX_DAYS, MIN_USD6, Prepaid, Prepayment
 from rackstream.domain.signing.codec import reference_of
 from rackstream.domain.telemetry.epochs import epoch_start
 from rackstream.domain.terms import grave_risk, ordinary_risk
 from rackstream.errors import Conflict, ContractReverted, InvalidInput
-from rackstream.features.income.references import guard_against_repeat, paid_with
+from rackstream.features.income.direct_payments import DirectPayments
+from rackstream.features.income.plans.keep_back import approvals_of_split
+from rackstream.features.income.references import (
+    guard_against_repeat,
+    paid_with,
+    read_past_payments,
+)
 from rackstream.features.income.repeats import Wire
 from rackstream.features.income.sources import PayerReader
+from rackstream.features.income.statements.lines import describe_days
 from rackstream.features.shares.payment_risks import PaymentRisks
-from rackstream.formatting import cents, counted, dollars, price, utc
+from rackstream.formatting import cents, price, utc
 from rackstream.option_names import option
 from rackstream.types import DAY_SECONDS, Address, ClusterId, Epoch
 
@@ -74,21 +82,26 @@ async def with_defaults(platform: Platform, payer: Address, draft: Draft) -> Pre
 async def plan_prepayment(platform: Platform, payer: Address, draft: Draft) -> Plan:
     """Plan to prepay revenue. The plan is empty if the payer has used the reference before, in any
     kind of payment. Raises InvalidInput, InsufficientFunds or ContractReverted."""
-    plan = await plan_deposit(
-        platform, draft.cluster_id, await with_defaults(platform, payer, draft)
-    )
-    if not plan.steps:
-        return plan
-    approval = await platform.approval(payer, platform.get(Prepayments), draft.usd6)
-    return replace(plan, steps=[approval, *plan.steps]) if approval else plan
+    new = await with_defaults(platform, payer, draft)
+    return await plan_deposit(platform, draft.cluster_id, new, with_approvals=True)
 
 
 @rechecked
-async def plan_deposit(platform: Platform, cluster_id: int, new: Prepayment) -> Plan:
-    """Like `plan_prepayment`, but ignore the payer's balance and allowance."""
+async def plan_deposit(
+    platform: Platform, cluster_id: int, new: Prepayment, *, with_approvals: bool = False
+) -> Plan:
+    """Plan a complete prepayment. Only `with_approvals` does it need the payer's money.
+
+    The contract would release the part for past days at once. So that part is an ordinary payment
+    with the same reference, which streams for its days. It is sent first.
+    """
     contract = platform.get(Prepayments)
     reference = new.ref
-    if any(reference):
+    done_before = None
+    if not any(reference):
+        reference, done_before = _numbered(new, await read_prepaid(platform, cluster_id))
+    paid_until = await _paid_until(platform, cluster_id, new, reference)
+    if any(new.ref) and not paid_until:
         paid = await paid_with(platform, cluster_id, reference)
         repeats = {
             payer: f"{payer} has already paid {price(usd6)} with this reference"
@@ -97,25 +110,35 @@ async def plan_deposit(platform: Platform, cluster_id: int, new: Prepayment) -> 
         if new.payer in repeats:
             return Plan(note=f"nothing sent: {repeats[new.payer]}")
         done_before = next((f"{repeat}." for repeat in repeats.values()), None)
-    else:
-        reference, done_before = _numbered(new, await read_prepaid(platform, cluster_id))
     cluster = await platform.cluster(cluster_id)
     if cluster.status not in (ClusterStatus.LIVE, ClusterStatus.SUSPENDED):
         raise ContractReverted("Prepayments_NotEarning", {"clusterId": cluster_id})
     _check(platform, new)
+    if paid_until:
+        split = _Split(new.rest_from(paid_until))
+    else:
+        split = await _split(platform, cluster_id, new, reference)
+    rest = split.rest
+    approvals = []
+    if with_approvals:
+        approvals = await approvals_of_split(
+            platform, new.payer, income_usd6=split.earned_usd6, deposit_usd6=rest.amount_usd6
+        )
     deposit = contract.step(
         "deposit",
         cluster_id,
-        new.amount_usd6,
-        new.starts_at,
+        rest.amount_usd6,
+        rest.starts_at,
         new.ends_at,
         new.refund_to or ZERO_ADDRESS,
         reference,
-        text=f"Prepay {price(new.amount_usd6)} to cluster {cluster_id}.",
+        text=f"Prepay {price(rest.amount_usd6)} to cluster {cluster_id}.",
     )
     plan = Plan.of(
+        *approvals,
+        split.payment,
         deposit,
-        terms=list(_terms(new, live_at=epoch_start(Epoch(cluster.first_epoch)))),
+        terms=[*_terms(new, live_at=epoch_start(Epoch(cluster.first_epoch))), *split.terms],
         done_before=done_before,
         summary=_summary(cluster_id, new),
         invests_in=[cluster_id],
@@ -126,6 +149,52 @@ async def plan_deposit(platform: Platform, cluster_id: int, new: Prepayment) -> 
     )
 
 
+@dataclass(frozen=True, slots=True)
+class _Split:
+    """The `rest` of a prepayment that is deposited, after a `payment` of its earned part."""
+
+    rest: Prepayment
+    earned_usd6: int = 0
+    payment: Step | None = None
+    terms: Sequence[str] = ()
+
+
+async def _split(platform: Platform, cluster_id: int, new: Prepayment, reference: bytes) -> _Split:
+    """Split off the whole days that are over, if a payment for them streams for over a day."""
+    payments = await DirectPayments.to(platform, cluster_id)
+    days = range(new.starts_at // DAY_SECONDS, new.deposited_at // DAY_SECONDS)
+    day_count = payments.day_count(days) if days else 1
+    rest = new.rest_from(days.stop * DAY_SECONDS)
+    usd6 = new.amount_usd6 - rest.amount_usd6
+    if day_count == 1 or not usd6:
+        return _Split(new)
+    text = f"Pay the {price(usd6)} that is earned for {describe_days(days)}."
+    line = pack_line_id(payment_id(reference), days)
+    term = (
+        f"The period has begun, so {price(usd6)} is paid now. The holders’ part of that streams"
+        f" for {day_count} days."
+    )
+    payment = payments.step(usd6, IncomeKind.OTHER, line, day_count=day_count, text=text)
+    return _Split(rest, earned_usd6=usd6, payment=payment, terms=[term])
+
+
+async def _paid_until(
+    platform: Platform, cluster_id: int, new: Prepayment, reference: bytes
+) -> int | None:
+    """Return the Unix time until which an interrupted run has paid a prepayment's first days."""
+    first_day = new.starts_at // DAY_SECONDS
+    if first_day >= new.deposited_at // DAY_SECONDS:
+        return None
+    for payment in (await read_past_payments(platform, cluster_id)).direct:
+        key, days = unpack_line(payment.ref) or (None, range(0))
+        until = days.stop * DAY_SECONDS
+        if (payment.payer, key, days.start) != (new.payer, payment_id(reference), first_day):
+            continue
+        if payment.usd6 == new.amount_usd6 - new.rest_from(until).amount_usd6:
+            return until
+    return None
+
+
 def _numbered(new: Prepayment, prepaid: Prepaid) -> tuple[bytes, str | None]:
     """Choose a reference for a prepayment without one. Also return a warning if it may be a
     repetition: the payer has prepaid the same amount for an overlapping period."""
@@ -133,8 +202,8 @@ def _numbered(new: Prepayment, prepaid: Prepaid) -> tuple[bytes, str | None]:
     twins = (
         f"You have already prepaid {price(new.amount_usd6)}, until {utc(earlier.ends_at)}."
         for earlier in own
-        if earlier.amount_usd6 == new.amount_usd6
         if earlier.starts_at < new.ends_at and new.starts_at < earlier.ends_at
+        if earlier.amount_usd6 in (new.amount_usd6, new.rest_from(earlier.starts_at).amount_usd6)
     )
     return reference_of(f"unnamed prepayment {len(own) + 1}"), next(twins, None)
 
@@ -190,10 +259,6 @@ def _terms(new: Prepayment, *, live_at: int) -> Iterator[str]:
             " downtime, rent the GPUs with a lease instead."
         )
     )
-    # Whole days only, so that the terms stay the same while the user reads them.
-    if (days := (new.deposited_at - new.starts_at) // DAY_SECONDS) > 0:
-        due = dollars(new.earned_down_usd6(new.starts_at + days * DAY_SECONDS))
-        yield f"The period began {counted(days, 'day')} ago, so at least {due} is due at once."
     if new.starts_at < live_at - DAY_SECONDS:
         yield grave_risk(f"the period starts before the cluster went live, on {utc(live_at)}.")
 

@@ -15,6 +15,7 @@ from rackstream.chain.platform import Platform
 from rackstream.features.income.tasks import DistributionTasks
 from rackstream.features.prepayments.tasks import PrepaymentRefundTasks
 from rackstream.formatting import utc
+from tests.support.cli.interruptions import stopping_before
 from tests.support.contracts.raising import DAY
 from tests.support.contracts.scenario import SHARE, USD
 from tests.support.features.owners import days_later, deployment, get, run_keeper  # noqa: F401
@@ -142,8 +143,54 @@ def test_pay__an_advance__is_refused_with_the_command_that_prepays_it(
     refusal = terminal.refused(line, customer)
     terminal.ok(re.search(r"`rackstream (income prepay .*)`", refusal)[1], customer)
 
-    assert system.stablecoin.balanceOf(system.prepayments) == 900 * USD
+    assert system.stablecoin.balanceOf(customer) == (1_000_000 - 900) * USD
+    assert system.prepayments.prepaymentCount(1) == 1
     assert "already paid" in terminal.ok(line, customer)
+
+
+def test_prepay__period_began_35_days_ago__pays_the_earned_part_over_its_days(
+    terminal, system, customer
+):
+    days_later(40)
+    start = date_in(days=-35)
+
+    steps = terminal.json(f"{PREPAY_A_YEAR} --start {start}", customer)["steps"]
+
+    (payment,) = (step["data"] for step in steps if step["to"] == system.waterfall.address)
+    assert int(payment[-64:], 16) == 35
+    assert system.waterfall.state(1).received == 35_000 * USD
+    assert system.stablecoin.balanceOf(system.prepayments) == 325_000 * USD
+    assert system.prepayments.due(1, 1).releaseUsd6 < 1_001 * USD
+
+
+@pytest.mark.parametrize("reference", ["A", "''"])
+def test_prepay__stopped_after_the_earned_part__deposits_the_rest_once(
+    terminal, system, customer, reference
+):
+    line = f"{PREPAY_A_YEAR} --start {date_in(days=-35)} --ref {reference}"
+    with stopping_before(system.prepayments):
+        assert terminal.run(line, customer).exit_code
+    days_later(1)
+
+    terminal.ok(line, customer)
+    terminal.run(line, customer)
+
+    assert system.stablecoin.balanceOf(system.prepayments) == 325_000 * USD
+    assert system.stablecoin.balanceOf(customer) == (1_000_000 - 360_000) * USD
+
+
+def test_import__line_was_prepaid_after_its_start__is_paid_and_unchanged(
+    terminal, operator, tmp_path
+):
+    start = date_in(days=-35)
+    terminal.ok(f"{PREPAY_A_YEAR} --start {start} --ref A", operator)
+    file = tmp_path / "income.csv"
+    file.write_text(
+        f"date,amount,reference,period start,period end\n"
+        f"{date_in(days=0)},360000,A,{start},{date_in(days=324)}\n"
+    )
+
+    assert "1 paid before, 0 changed" in terminal.ok(f"income import 1 {file}", operator)
 
 
 def test_prepay__bad_input__is_refused_before_any_approval(terminal, system, customer, issuer):

@@ -88,19 +88,24 @@ async def opening(
     if await governance_of(vehicle) is None:
         if not before_acceptance:
             await _require_accepted(vehicle)
-        return call
+        return replace(call, notes=_grace_notes(loan))
     notes = await _compare_with_income(platform, ClusterId(cluster_id), loan, beyond_income)
     return replace(call, notes=[*_grace_notes(loan), *notes])
 
 
 def _grace_notes(loan: WantedLoan) -> list[str]:
-    if loan.grace_days >= _ARREARS_GRACE_DAYS:
-        return []
-    return [
-        f"If customers pay monthly invoices in arrears, set {option('grace_days')} to"
-        f" {_ARREARS_GRACE_DAYS}. A first invoice that is paid after day {loan.grace_days} puts"
-        " this loan in default."
+    first_usd6 = loan.service(starts_at=0).instalments()[0].amount_usd6
+    notes = [
+        f"A first invoice that is paid after day {loan.grace_days} needs cash in advance, or this"
+        f" loan defaults: about {dollars(first_usd6)} for each further 30 days. The sponsor can"
+        " repay that early, or a customer can prepay."
     ]
+    if loan.grace_days < _ARREARS_GRACE_DAYS:
+        notes.append(
+            f"If customers pay monthly invoices in arrears, set {option('grace_days')} to"
+            f" {_ARREARS_GRACE_DAYS}."
+        )
+    return notes
 
 
 async def _require_lending_agent(platform: Platform, agent: Address, payee: Address) -> None:
