@@ -156,6 +156,6 @@ def test_operators_guide__each_event__leaves_uptime_book_value_and_rent_right(si
     for event in (replace_dead_gpu, restore_after_maintenance, replace_key, replace_machine):
         event(site)
         check(site, up=4, of=4)
-    for event in (lose_machine, pay_insurance, raise_costs, hand_over):
+    for event in (lose_machine, raise_costs, hand_over, pay_insurance):
         event(site)
         check(site, up=2, of=2)

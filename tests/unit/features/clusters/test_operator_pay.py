@@ -43,7 +43,7 @@ def replaced(terminal, financed_cluster, recorded_scenario, run_keeper, holder, 
     days_later(14)
     recorded_scenario.give_usd(holder, 50_000 * USD)
     today = utc(chain.pending_timestamp)[:10]
-    terminal.ok(f"income pay 1 --dollars 50000 --first-day {today}", holder)
+    terminal.ok(f"income pay 1 --dollars 30000 --first-day {today}", holder)
     sent, _ = run_keeper(VoteTasks)
     assert sent == ["pay-old-operator", "make-call", "make-call"]
     cost_usd6, _ = recorded_scenario.system.waterfall.operatorDueUsd6(1)
