@@ -135,22 +135,26 @@ class _Seller:
 
     async def sell_directly(self) -> tuple[SoldBy, PriceDivision]:
         platform = self.platform
-        proceeds = partial(platform.get(CapitalProceeds).read, "proceeds", self.cluster_id)
+        deposited_usd6 = await self._deposited_usd6()
         paid_usd6 = sum(await paid_proceeds(platform, _BUYER, self.cluster_id, _TERMS_OF_SALE))
-        if deposited_usd6 := (await proceeds()).receivedUsd6:
+        # A price that the running costs take whole leaves no deposit.
+        is_paid = bool(deposited_usd6) or paid_usd6 >= self.price_usd6
+        if is_paid:
             self._require_same_price(paid_usd6 or deposited_usd6)
         issuer = await platform.registry.read("issuerOf", self.cluster_id)
         await self.parties.act(issuer, retire, self.cluster_id)
-        if self.price_usd6 > paid_usd6 and not deposited_usd6:
+        if not is_paid:
             await self.parties.top_up(_BUYER, self.price_usd6)
             deposit = partial(
                 plan_proceeds_deposit, kind=ProceedsKind.SALE, reference=_TERMS_OF_SALE
             )
             await self.parties.act(_BUYER, deposit, self.cluster_id, self.price_usd6)
-        elif not deposited_usd6:
-            self._require_same_price(paid_usd6)
-        holders_usd6 = (await proceeds()).receivedUsd6
+        holders_usd6 = await self._deposited_usd6()
         return SoldBy.ISSUER, PriceDivision(0, self.price_usd6 - holders_usd6, holders_usd6)
+
+    async def _deposited_usd6(self) -> int:
+        proceeds = await self.platform.get(CapitalProceeds).read("proceeds", self.cluster_id)
+        return int(proceeds.receivedUsd6)
 
     async def auction(self) -> tuple[SoldBy, PriceDivision]:
         sale, _ = await read_sale(self.platform, self.cluster_id)

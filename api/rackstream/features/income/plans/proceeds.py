@@ -14,7 +14,7 @@ from rackstream.domain.telemetry.epochs import epoch_end, epoch_start
 from rackstream.features.clusters.outlook import cost_terms
 from rackstream.features.income.plans.waterfall import distribution_step
 from rackstream.formatting import price
-from rackstream.types import Address
+from rackstream.types import Address, Epoch
 
 
 @unrepeated
@@ -91,6 +91,7 @@ async def _unpaid_costs_up(platform: Platform, cluster_id: int) -> tuple[int, bo
         return 0, False
     state = await platform.waterfall.state(cluster_id, block=block.number)
     spec, _ = await platform.registry.spec_at(cluster_id, last_epoch, block=block.number)
-    seconds_left = max(epoch_end(last_epoch) - max(block.time, epoch_start(first_epoch)), 0)
+    costs_from = max(block.time, epoch_start(Epoch(first_epoch)))
+    seconds_left = max(epoch_end(Epoch(last_epoch)) - costs_from, 0)
     cost_usd6 = state.operator_shortfall + math.ceil(cost_terms(spec).max_cost(seconds_left))
     return max(cost_usd6 - state.undistributed, 0), seconds_left == 0
