@@ -7,10 +7,11 @@ import pytest
 from rackstream.agent.sources.live import LiveSource
 from rackstream.agent.sources.meter import Reading, Readings
 from rackstream.domain.telemetry.figures import measure_gpu
-from tests.unit.agent.test_live import MINUTE_MS, ScriptedMeter, collect_between
+from tests.unit.agent.test_live import MINUTE_MS, ScriptedMeter, collect_between, meter_showing
 
 MINUTE_MJ = 200 * MINUTE_MS
 OLD_MJ = 10**12
+GPU_B = Reading("GPU-b", busy_bps=0, energy_mj=None, power_mw=None, xid=0)
 
 
 def true_energy_at(minute):
@@ -112,3 +113,84 @@ async def test_collect__saved_counters_are_damaged__loses_one_interval(tmp_path)
     (tmp_path / "energy" / "counters.json").write_text("{")
     samples += await run_agent(jumps_by(10**11), minutes=range(8, 11), folder=tmp_path)
     assert billed_minutes(samples) == 10 - 1 - 1
+
+
+def used_mj(second):
+    return 200_000 * second
+
+
+def reading_at(second, counter):
+    """A reading of about 200 W."""
+    power_mw = 201_000 if second % 20 else 199_000
+    return Reading("GPU-a", 8_500, counter(second), power_mw, 0)
+
+
+async def run_with_power(counter, folder=None, seconds=range(0, 3_601, 10)):
+    meter = meter_showing([reading_at(second, counter) for second in seconds])
+    start_ms = seconds.start * 1_000
+    source = LiveSource(meter, MINUTE_MS, after_ms=start_ms - MINUTE_MS, health_folder=folder)
+    found = await collect_between(source, start_ms, seconds.stop * 1_000)
+    return [collected.samples[0] for collected in found]
+
+
+def fails_after(seconds, value):
+    return lambda second: OLD_MJ + used_mj(second) if second < seconds else value
+
+
+def moves_every(seconds):
+    return lambda second: OLD_MJ + used_mj(second - second % seconds)
+
+
+@pytest.mark.parametrize(
+    "counter",
+    [
+        pytest.param(lambda second: OLD_MJ, id="stands still"),
+        pytest.param(lambda second: OLD_MJ + used_mj(second) // 1_000, id="creeps"),
+        pytest.param(fails_after(1_000, OLD_MJ + used_mj(1_000)), id="stops"),
+        pytest.param(fails_after(120, 0), id="drops to 0"),
+        pytest.param(fails_after(120, None), id="vanishes"),
+        pytest.param(moves_every(20 * 60), id="moves every 20 minutes"),
+        pytest.param(moves_every(450), id="moves every 7.5 minutes"),
+        pytest.param(moves_every(30), id="moves every 30 seconds"),
+    ],
+)
+async def test_collect__counter_behind_the_power_readings__bills_the_used_energy(counter):
+    """The hour's last sample is that of minute 59."""
+    samples = await run_with_power(counter)
+    assert billed_minutes(samples) == pytest.approx(59, abs=0.01)
+
+
+async def test_collect__power_readings_catch_only_peaks__passes_the_counter_on():
+    def counter(second):
+        return OLD_MJ + used_mj(second) // 7
+
+    samples = await run_with_power(counter)
+
+    assert [sample.energy_mj for sample in samples] == [counter(60 * n) for n in range(61)]
+
+
+@pytest.mark.parametrize("frozen_seconds", [290, 600])
+async def test_collect__exporter_was_frozen__passes_the_counter_on_afterwards(frozen_seconds):
+    """The exporter freezes in second 600. After five minutes, its meter leaves the GPU out."""
+
+    def counter(second):
+        return OLD_MJ + used_mj(second) * 9 // 10
+
+    def show(number):
+        second = 10 * number
+        if not 600 < second < 600 + frozen_seconds:
+            return Readings((GPU_B, reading_at(second, counter)))
+        return Readings((GPU_B, reading_at(600, counter)) if second < 900 else (GPU_B,))
+
+    source = LiveSource(ScriptedMeter(show), MINUTE_MS)
+    *_, last = await collect_between(source, 0, 1_800_001)
+
+    assert last.samples[0].energy_mj == counter(1_800)
+
+
+async def test_collect__failed_counter_catches_up_during_a_restart__bills_nothing_twice(tmp_path):
+    """The minute in which the agent is stopped is not billed."""
+    counter = moves_every(20 * 60)
+    samples = await run_with_power(counter, tmp_path, range(0, 19 * 60 + 1, 10))
+    samples += await run_with_power(counter, tmp_path, range(20 * 60, 3_601, 10))
+    assert billed_minutes(samples) == pytest.approx(59 - 1, abs=0.01)

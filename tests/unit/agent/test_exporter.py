@@ -104,7 +104,7 @@ async def test_read__host_with_several_addresses__reads_the_exporter_at_each():
     await meter.close()
 
 
-async def test_read__energy_counter_stands_still__gpu_is_missing_until_it_moves():
+async def test_read__all_values_stand_still__gpu_is_missing_until_one_moves():
     """GPU-c stays, because a counter that is always 0 is unsupported, not frozen."""
     energy = {"GPU-a": [5, 5, 6], "GPU-b": [7, 8, 9], "GPU-c": [0, 0, 0]}
 
@@ -125,6 +125,24 @@ async def test_read__energy_counter_stands_still__gpu_is_missing_until_it_moves(
         ["GPU-a", "GPU-b", "GPU-c"],
     ]
     assert found[1].missing == ("GPU GPU-a: the exporter's values do not change",)
+    await meter.close()
+
+
+@pytest.mark.parametrize("moving", ["DCGM_FI_DEV_GPU_UTIL", "DCGM_FI_DEV_POWER_USAGE"])
+async def test_read__only_the_energy_counter_stands_still__gpu_is_read(moving):
+    values = dict.fromkeys(
+        ("DCGM_FI_DEV_GPU_UTIL", "DCGM_FI_DEV_POWER_USAGE", "DCGM_FI_DEV_TOTAL_ENERGY_CONSUMPTION"),
+        80,
+    )
+
+    def handle(request: httpx.Request) -> httpx.Response:
+        values[moving] += 1
+        lines = [f'{name}{{UUID="GPU-a"}} {value}\n' for name, value in values.items()]
+        return httpx.Response(200, text="".join(lines))
+
+    client = AsyncLimitedClient(transport=httpx.MockTransport(handle))
+    meter = ExporterMeter([URL], parse_dcgm, client, one_address, stale_seconds=0)
+    assert [len((await meter.read()).gpus) for _ in range(3)] == [1, 1, 1]
     await meter.close()
 
 

@@ -45,6 +45,13 @@ async def test_close__after_a_reading__has_started_and_stopped_nvml_once():
     assert nvml.stops == 1
 
 
+async def test_read__gpu_with_a_counter__also_gives_power_to_check_it():
+    meter = NvmlMeter(NvmlStandIn(Gpu("GPU-a", energy_mj=7, power_mw=250_000)))
+    assert (await meter.read()).gpus == (
+        Reading("GPU-a", busy_bps=0, energy_mj=7, power_mw=250_000, xid=0),
+    )
+
+
 async def test_read__no_counter__gives_power_instead():
     meter = NvmlMeter(NvmlStandIn(Gpu("GPU-a", busy_percent=1, energy_mj=None, power_mw=250_000)))
     assert (await meter.read()).gpus == (

@@ -64,6 +64,7 @@ class LiveGpu:
         # Slow readings follow each other as far apart as the meter waits.
         self._longest_gap_ms = 3 * max(poll_ms, deadline_ms)
         self._poll_ms = poll_ms
+        self._reading: Reading | None = None
         self._read_at_ms: int | None = None
         self._xid = 0
         self._is_faulty = False
@@ -83,6 +84,10 @@ class LiveGpu:
     def add(self, reading: Reading, now_ms: int) -> None:
         plausible_mj = self._energy.add_counter(reading.energy_mj, now_ms)
         self._energy.add_power(reading.power_mw, now_ms, self._longest_gap_ms)
+        # A frozen exporter is no fault of the counter.
+        if not reading.repeats(self._reading):
+            self._energy.check_counter()
+        self._reading = reading
         xid = self._faults.xid(reading.xid, reading.vitals, plausible_mj, now_ms)
         duration_ms = self._poll_ms
         if self.is_unavailable or is_draining(xid) != self._is_faulty:

@@ -5,7 +5,8 @@
   whether the work was useful. GPUs in MIG mode lack this value and cannot be read; use a
   dcgm-exporter for them.
 - **Energy** is `nvmlDeviceGetTotalEnergyConsumption`: millijoules since the driver was loaded. GPUs
-  before Volta lack this counter. Their energy is estimated from power readings.
+  before Volta lack this counter. `energy.py` checks it against `nvmlDeviceGetPowerUsage`, which
+  also replaces a missing or failed counter.
 - **XID errors** are the driver's error events. They arrive only while this process has NVML open.
   `faults.py` remembers the errors that take a GPU out of service.
 - **Vitals** are health readings. Unlike events, they can be queried at any time. So they also work
@@ -46,7 +47,6 @@ _RESET_REQUIRED = 16
 class _GpuHistory:
     """A GPU's state that is kept when NVML is closed. `xid` is an unreported error code, or 0."""
 
-    needs_power: bool = False
     xid: int = 0
 
 
@@ -95,9 +95,7 @@ class _Gpu:
                 ) from None
             raise
         energy_mj = self._ask(nvml.nvmlDeviceGetTotalEnergyConsumption)
-        # Once power was used for energy, keep reading it, even if the counter starts to work.
-        state.needs_power |= not energy_mj
-        power_mw = self._ask(nvml.nvmlDeviceGetPowerUsage) if state.needs_power else None
+        power_mw = self._ask(nvml.nvmlDeviceGetPowerUsage)
         busy_bps = busy_percent * (BPS // 100)
         return Reading(
             uuid=self._uuid,
