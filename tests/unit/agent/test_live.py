@@ -85,6 +85,17 @@ async def test_collect__busy__is_the_mean_of_the_intervals_readings():
     assert [batch.samples[0].busy_bps for batch in collected] == [2_500, 2_500, 2_500]
 
 
+async def test_collect__uneven_readings__are_weighted_by_their_time():
+    """The reading that a due sample forces follows the last poll by only 3 seconds."""
+    seconds = (0, 12, 24, 36, 47, 57, 60)
+    meter = meter_showing([reading(busy_bps=10_000 * (second == 60)) for second in seconds])
+    source = LiveSource(meter, MINUTE_MS)
+
+    *_, collected = [await source.collect(1_000 * second) for second in seconds]
+
+    assert collected.samples[0].busy_bps == 10_000 * 3 // 60
+
+
 async def test_collect__between_polls__does_not_read():
     """The meter is polled every 10 seconds."""
     meter = constant_meter(GPU_A)

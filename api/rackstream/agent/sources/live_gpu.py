@@ -19,21 +19,34 @@ from rackstream.types import BPS, UINT64_MAX
 
 
 class _MovingMean:
-    """The mean of the last `window_ms` of readings. Time without readings does not count."""
+    """The mean of the last `window_ms` of readings. Time without readings does not count.
+
+    Readings are unevenly spaced, so each is weighted by the time that it stands for.
+    """
 
     def __init__(self, window_ms: int) -> None:
         self._window_ms = window_ms
         self._elapsed_ms = 0
         self._values: deque[tuple[int, int]] = deque()
+        """Each reading's end on the scale of `_elapsed_ms`, and its value."""
+
+    @property
+    def _start_ms(self) -> int:
+        return max(self._elapsed_ms - self._window_ms, 0)
 
     def add(self, value: int, duration_ms: int) -> None:
         self._elapsed_ms += duration_ms
         self._values.append((self._elapsed_ms, value))
-        while self._values[0][0] <= self._elapsed_ms - self._window_ms:
+        while self._values[0][0] <= self._start_ms:
             self._values.popleft()
 
     def mean_down(self) -> int:
-        return sum(value for _, value in self._values) // len(self._values)
+        total = 0
+        from_ms = self._start_ms
+        for until_ms, value in self._values:
+            total += value * (until_ms - from_ms)
+            from_ms = until_ms
+        return total // (self._elapsed_ms - self._start_ms)
 
 
 class LiveGpu:
