@@ -116,19 +116,19 @@ contract StreamTheorems is StreamScene {
         uint40 to
     ) external {
         uint256 last = _lastBoundary(isOdd);
-        prover.assume(to / BOUNDARY == last + 1);
+        prover.assume(to / BOUNDARY == last + 2);
         prover.assume(scene.supply >= MIN_SUPPLY);
-        uint256[] memory ends = _ends(last, 0);
+        uint256[] memory ends = _ends(last, 1);
         _open(stream, scene, last, ends);
         OpenStream.State memory before = _state(scene, last, ends);
         prover.warp(uint256(to) + scene.clockOffset);
         uint256 index = stream.currentIndex();
         stream.setSupply(supply);
-        OpenStream.State memory later = stream.stateAt(_ends(last, 1));
+        OpenStream.State memory later = stream.stateAt(_ends(last, 2));
         bool holds = both(_holds(scene, later), later.flow.supply == supply);
         holds = both(holds, later.index.index == index);
         unchecked {
-            uint256 total = (_streamed(before, to, last + 1) << 20) + scene.remainder;
+            uint256 total = (_streamed(before, to, last + 2) << 20) + scene.remainder;
             holds = both(holds, (index - scene.index) * scene.supply + later.index.remainder == total);
         }
         assert(holds);
