@@ -54,7 +54,7 @@ def buy(banner):
 
 
 def test_guide__own_model_and_holders__pays_them_and_keeps_its_prices(model_server):
-    port, *_ = standing_ports(4)
+    port, *_ = standing_ports(5)
     guide = (ROOT / "docs/guides/operator.md").read_text().partition("## Lease GPUs")[0]
     template, local, *claiming = re.findall(r"^rackstream (.*)", guide, re.MULTILINE)
     subprocess.run(["sh", "-c", f'"$0" {template}', PROGRAMS / "rackstream"], check=True)
@@ -63,6 +63,7 @@ def test_guide__own_model_and_holders__pays_them_and_keeps_its_prices(model_serv
     with started(local) as banner, rackstream.connect() as platform:
         fleet, model = re.search(r"from (\S+):\n +(\S+):", banner).groups()
         gateway = re.search(r"gateway +(\S+)", banner)[1]
+        assert gateway == f"http://127.0.0.1:{port + 4}"
         rackstream_command(f"model register {model} --royalty 5% --account {OWNER} --yes")
         terms = f"--input 400 --output 2000 --until 2099-01-01 --model-owner {OWNER}"
         rackstream_command(f"model quote 1 --model {model} {terms} --fleet {fleet} --yes")

@@ -121,7 +121,7 @@ async def _seen(port: int, records: Path) -> tuple[MeterReading, int, tuple[int,
 def test_up__killed_interrupted_and_started_again__serves_recovers_and_continues(start, tmp_path):
     anvil_port = standing_ports(1)[0]
     reporter_port = standing_ports(4)[0]
-    gateway_port = standing_ports(3)[0]
+    gateway_port = standing_ports(4)[0]
     records = tmp_path / "deployments"
     ports = {
         "anvil": anvil_port,
@@ -154,6 +154,7 @@ def test_up__killed_interrupted_and_started_again__serves_recovers_and_continues
     _assert_place_to_try(up, f"http://127.0.0.1:{gateway_port + 2}")
 
     # OpenAI's own client pays by the API key that is printed.
+    assert is_answering(f"http://127.0.0.1:{gateway_port + 3}/livez"), "the admission service"
     gateway = f"http://127.0.0.1:{gateway_port}"
     key = _printed(up.text(), "an API key to try")
     receipt_id = _ask(gateway, key)

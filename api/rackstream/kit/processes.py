@@ -19,7 +19,7 @@ import threading
 import time
 import urllib.request
 from collections import deque
-from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Coroutine, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from itertools import islice
@@ -87,6 +87,14 @@ def free_ports(count: int) -> list[int]:
     ports = list(islice(reserved, count))
     _given_ports.update(ports)
     return ports
+
+
+def preferred_port(port: int | None, taken: Container[int] = ()) -> int:
+    """Return `port` if it is free, or else any free port. `taken` has those of servers that have
+    not started yet."""
+    if port is not None and port <= 65_535 and port not in taken and is_free(port):
+        return port
+    return free_ports(1)[0]
 
 
 def _reserve(port: int) -> bool:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from typing import cast
+from unittest.mock import Mock
 
 import pytest
 
@@ -108,3 +109,11 @@ def test_saved__another_chain_is_named__the_run_is_kept(tmp_path, monkeypatch):
         local_stack._saved(options)
 
     assert (workspace.state / "run.json").exists()
+
+
+def test_admissions_port__after_the_pages__is_taken_unless_another_service_needs_it():
+    reporter, web, following = standing_ports(3)
+    ports = {"anvil_port": 1, "reporter_port": reporter, "web_port": web}
+
+    assert local_stack._admissions_port(Mock(**ports, gateway_port=2)) == following
+    assert local_stack._admissions_port(Mock(**ports, gateway_port=following)) != following

@@ -41,8 +41,8 @@ def local(
         deployments: The folder of that node's record. Default: `deployments/` in `folder`, or in
             the current folder if it has a record.
         pages: Also serve the web pages.
-        port: The first of three ports, for readings, reporter and chain. Pages use the fourth, if
-            it is free. Default: free ones.
+        port: The first of three ports, for readings, reporter and chain. Pages and gateway use
+            the next two, if they are free. Default: free ones.
         quiet: Do not print the URLs.
         long_run: Simulate years faster, and in less memory. Only the last 32 blocks keep their
             state, instead of 500, and blocks have no state root. It needs a temporary chain.

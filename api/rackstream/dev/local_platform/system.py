@@ -55,6 +55,7 @@ from rackstream.kit.processes import (
     free_ports,
     is_answering,
     is_free,
+    preferred_port,
     require_free,
     run_stopped_by_signals,
 )
@@ -108,7 +109,7 @@ class LocalSystem:
         self._reporters: list[str] = []
         self._gateway: GatewayOptions | None = None
         self._toy_ports: dict[ClusterId, int] = {}
-        self._web = WebOptions(_pages_port(options), self._workspace.state / "documents")
+        self._web = WebOptions(_later_port(options, 3), self._workspace.state / "documents")
         self._branches: list[_BranchPoint] = []
         self._saver: ChainSaver | None = None
         self._release_at = time.monotonic() + _RELEASE_SECONDS
@@ -185,7 +186,8 @@ class LocalSystem:
     ) -> dict[str, object]:
         """Sell a cluster's inference: with `add` at the running gateway, or else at a new one.
         With `resume`, it keeps the terms of the folder's last gateway, and its port if possible."""
-        port, toy_port = free_ports(2)
+        port = _later_port(self._options, 4)
+        (toy_port,) = free_ports(1)
         earlier = self._folder.newest_fleet() if resume else None
         if earlier and is_free(gateway_port(earlier), HOST):
             port = gateway_port(earlier)
@@ -457,8 +459,6 @@ def _ports(options: Options) -> dict[str, int]:
     return ports
 
 
-def _pages_port(options: Options) -> int:
-    """Prefer the port after the chain's, so that the pages keep their URL after a restart."""
-    if options.port is not None and options.port + 3 <= 65_535 and is_free(options.port + 3, HOST):
-        return options.port + 3
-    return free_ports(1)[0]
+def _later_port(options: Options, offset: int) -> int:
+    """Prefer a port after the chain's, so that a server keeps its URL after a restart."""
+    return preferred_port(None if options.port is None else options.port + offset)

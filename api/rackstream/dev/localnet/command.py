@@ -98,7 +98,7 @@ _SALE_OPTIONS = ("input_price", "output_price", "key_file")
     type=click.IntRange(1, 65_535),
     default=8500,
     show_default=True,
-    help="Port of the web pages.",
+    help="Port of the web pages. The admission service uses the next one, if it is free.",
 )
 @requests_option
 @trace_layout_option

@@ -80,6 +80,7 @@ from rackstream.kit.processes import (
     PortTaken,
     ProcessFailure,
     Supervisor,
+    preferred_port,
     require_free,
     run_stopped_by_signals,
 )
@@ -201,6 +202,7 @@ class _Run:
             reporter_ports=[options.reporter_port + n for n in range(len(dev_accounts.REPORTERS))],
             database_url=database_url,
             poll_ms=POLL_MS,
+            admissions_port=_admissions_port(options),
             on_wait=self._narrator.note_step,
         )
         clusters = self._telemetry(opened, run)
@@ -501,6 +503,12 @@ def _saved(options: Options) -> SavedRun | None:
     if saved is None:
         saved_run.begin(workspace)
     return saved
+
+
+def _admissions_port(options: Options) -> int:
+    """Prefer the port after the pages'. Only the first of another service's ports can be there."""
+    others = options.anvil_port, options.reporter_port, options.gateway_port
+    return preferred_port(options.web_port + 1, others)
 
 
 def _require_ports(options: Options) -> None:

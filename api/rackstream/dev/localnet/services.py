@@ -177,6 +177,7 @@ class ServiceProcesses:
         reporter_ports: Sequence[int],
         database_url: Callable[[str], str],
         poll_ms: int,
+        admissions_port: int | None = None,
         reporter_poll_ms: int | None = None,
         agent_poll_ms: int | None = None,
         on_wait: Callable[[str], None] = lambda _: None,
@@ -205,7 +206,7 @@ class ServiceProcesses:
         self._agent_poll_ms = agent_poll_ms or poll_ms
         self._programs: list[Program] = []
         self._measuring: list[Program] = []
-        (self._admissions_port,) = free_ports(1)
+        self._admissions_port = admissions_port or free_ports(1)[0]
         self.admissions_url = f"http://{HOST}:{self._admissions_port}"
         self.admissions_token = workspace.state / "admissions.token"
 
