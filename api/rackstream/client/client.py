@@ -57,6 +57,7 @@ from rackstream.formatting import price, utc
 from rackstream.http.body_limit import BULK_MAX_BYTES
 from rackstream.http.limited import AsyncLimitedClient, LimitedClient
 from rackstream.http.proxies import proxy_url_for
+from rackstream.http.tls import tls_context
 
 if TYPE_CHECKING:
     from openai import OpenAI
@@ -142,7 +143,7 @@ class Client:
         self._model = model
         self._counts_earlier = counts_earlier
         self._timeout_s = timeout_s
-        self._connections = httpx.HTTPTransport(proxy=proxy_url_for(self.url))
+        self._connections = httpx.HTTPTransport(verify=tls_context(), proxy=proxy_url_for(self.url))
         self._opening = threading.Lock()
         self._channel: VoucherChannel | None = None
         self._spent_before_usd6 = 0

@@ -25,6 +25,7 @@ from rackstream.domain.payments.x402 import (
 from rackstream.errors import GatewayUnavailable
 from rackstream.http.limited import ACCEPTED_ENCODING, limit_body
 from rackstream.http.proxies import proxy_url_for
+from rackstream.http.tls import tls_context
 
 _PAYMENT_REQUIRED: Final = 402
 
@@ -99,7 +100,9 @@ class PayingTransport(httpx.BaseTransport):
         self, url: str, promises: VoucherChannel, transport: httpx.BaseTransport | None = None
     ) -> None:
         self._paying = _Paying(url, promises)
-        self._transport = transport or httpx.HTTPTransport(proxy=proxy_url_for(url))
+        self._transport = transport or httpx.HTTPTransport(
+            verify=tls_context(), proxy=proxy_url_for(url)
+        )
 
     def handle_request(self, request: httpx.Request) -> httpx.Response:
         """Send a request and pay for it. Raises SpendLimitReached, OfferRefused,
@@ -136,7 +139,9 @@ class AsyncPayingTransport(httpx.AsyncBaseTransport):
         self, url: str, promises: VoucherChannel, transport: httpx.AsyncBaseTransport | None = None
     ) -> None:
         self._paying = _Paying(url, promises)
-        self._transport = transport or httpx.AsyncHTTPTransport(proxy=proxy_url_for(url))
+        self._transport = transport or httpx.AsyncHTTPTransport(
+            verify=tls_context(), proxy=proxy_url_for(url)
+        )
 
     async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
         """Send a request and pay for it. Raises SpendLimitReached, OfferRefused,

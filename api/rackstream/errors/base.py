@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import linecache
 import traceback
-from typing import ClassVar
+from typing import ClassVar, Final
 
 from rackstream.redaction import redacted
+
+_UNKNOWN_ISSUER: Final = (2, 18, 19, 20, 21)
+"""OpenSSL's codes for a certificate that leads to no trusted authority."""
 
 
 def reason_of(error: BaseException) -> str:
@@ -24,7 +27,7 @@ def reason_of(error: BaseException) -> str:
     cause: BaseException | None = error
     while cause is not None:
         if isinstance(cause, OSError) and cause.errno is not None and cause.strerror:
-            is_untrusted = "CERTIFICATE_VERIFY_FAILED" in cause.strerror
+            is_untrusted = getattr(cause, "verify_code", None) in _UNKNOWN_ISSUER
             hint = ". For a private CA, set SSL_CERT_FILE" if is_untrusted else ""
             return f"{name}, {redacted(cause.strerror)}{hint}"
         cause = cause.__cause__ or cause.__context__

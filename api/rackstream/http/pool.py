@@ -23,6 +23,7 @@ from yarl import URL
 
 from rackstream.http.body_limit import BodyDecoder
 from rackstream.http.proxies import proxy_for
+from rackstream.http.tls import lenient
 
 # The delay before a host's next address is tried too, as RFC 8305 recommends.
 _STAGGER_SECONDS: Final = 0.25
@@ -284,4 +285,4 @@ def _login_header(header: bytes, url: SplitResult) -> dict[bytes, bytes]:
 
 @cache
 def _tls() -> ssl.SSLContext:
-    return ssl.create_default_context()
+    return lenient(ssl.create_default_context())

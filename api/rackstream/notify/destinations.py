@@ -12,6 +12,7 @@ import httpx
 
 from rackstream.errors import InvalidInput
 from rackstream.http.limited import AsyncLimitedClient
+from rackstream.http.tls import make_urllib3_lenient
 from rackstream.notify.recipients import recording, track_recipients
 from rackstream.redaction import redacted
 
@@ -27,6 +28,7 @@ class Destination:
     def __init__(self, url: str, number: int) -> None:
         from apprise import Apprise, AppriseAsset, OverflowMode
 
+        make_urllib3_lenient()
         # Apprise's log quotes URLs.
         logging.getLogger("apprise").propagate = False
         # By default, messages link to images on Apprise's site.

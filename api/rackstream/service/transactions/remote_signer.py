@@ -35,7 +35,7 @@ from rackstream.errors import (
     reason_of,
 )
 from rackstream.http.limited import AsyncLimitedClient, at_most
-from rackstream.http.tls import tls_context
+from rackstream.http.tls import lenient, tls_context
 from rackstream.redaction import host_of
 from rackstream.types import Address, Signature
 
@@ -228,7 +228,7 @@ def _tls(certificate_file: Path | None) -> ssl.SSLContext:
     """Build the TLS context, with the client certificate if given. Raises KeyRefused."""
     if certificate_file is None:
         return tls_context()
-    context = httpx.create_ssl_context()
+    context = lenient(httpx.create_ssl_context())
     try:
         context.load_cert_chain(certificate_file, password=_refuse_password)
     except (OSError, ValueError) as error:
