@@ -22,6 +22,7 @@ EXEMPT_FILES = {
     "dev/localnet/anvil.py": "reads the state of its own child process",
     "gateway/inference/upstream.py": "limits each event of a stream, and truncates refusals",
     "kit/processes.py": "reads only a status",
+    "library/plain_web3/provider.py": "is the session of a program's own web3 calls",
 }
 
 

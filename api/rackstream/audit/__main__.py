@@ -12,7 +12,6 @@ import os
 import sys
 from argparse import ArgumentParser, Namespace
 from concurrent.futures import BrokenExecutor, Executor, ProcessPoolExecutor
-from contextlib import suppress
 from functools import partial
 from importlib.util import find_spec
 from multiprocessing import get_context
@@ -20,19 +19,16 @@ from pathlib import Path
 
 from rackstream.archive.files import Folder, open_archive
 from rackstream.audit.checks.finding import Outcome
-from rackstream.audit.checks.receipt_source import ReceiptSource
-from rackstream.audit.checks.sample_source import SampleSource
 from rackstream.audit.checks.shards import ShardOptions
 from rackstream.audit.output import text_of
 from rackstream.audit.progress import Progress
-from rackstream.audit.system_audit import AuditResult, SystemAudit, receipt_domain
+from rackstream.audit.running import Sources, run_audit
+from rackstream.audit.system_audit import AuditResult
 from rackstream.chain import deployments
-from rackstream.chain.client import ChainClient
-from rackstream.chain.platform import Platform
 from rackstream.clock import SystemClock
 from rackstream.domain.telemetry.roster import SHARDS
 from rackstream.domain.telemetry.rules import schedule_of
-from rackstream.errors import ChainStuck, ConfigurationError, RackstreamError
+from rackstream.errors import ConfigurationError, RackstreamError
 from rackstream.files.presence import is_dir
 from rackstream.logs import redact_libraries
 from rackstream.service_command import load_settings, service_parser
@@ -163,30 +159,23 @@ async def _audit(
     archive = open_archive(location, settings.archive_keys()) if location else None
     if isinstance(archive, Folder) and not is_dir(archive.path):
         raise ConfigurationError(f"the archive's folder {archive.path} does not exist")
-    receipts = ReceiptSource(receipt_domain(deployment), arguments.gateway)
-    if arguments.receipts is not None:
-        receipts.add_folder(arguments.receipts)
-    samples = SampleSource(arguments.samples, arguments.reporter, archive=archive)
-    say = partial(print, file=sys.stderr)
-    client = ChainClient.for_deployment(deployment, *settings.rpc_urls, say=say, shares_cache=False)
-    try:
-        await client.connect()
-        # A chain that has stopped can still be audited.
-        with suppress(ChainStuck):
-            await client.catch_up()
-        audit = SystemAudit(
-            Platform(client, deployment),
-            samples=samples,
-            receipts=receipts,
-            schedule=schedule,
-            workers=workers,
-            shards=shards,
-        )
-        return await audit.run([ClusterId(number) for number in arguments.cluster])
-    finally:
-        await samples.close()
-        await receipts.close()
-        await client.close()
+    sources = Sources(
+        nodes=settings.rpc_urls,
+        reporters=arguments.reporter,
+        gateways=arguments.gateway,
+        samples=arguments.samples,
+        receipts=arguments.receipts,
+        archive=archive,
+    )
+    return await run_audit(
+        deployment,
+        sources,
+        [ClusterId(number) for number in arguments.cluster],
+        shards=shards,
+        say=partial(print, file=sys.stderr),
+        schedule=schedule,
+        workers=workers,
+    )
 
 
 if __name__ == "__main__":

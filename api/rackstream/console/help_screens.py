@@ -20,7 +20,7 @@ from rackstream.library.runner import Runner
 
 ROLES: Final = {
     "Anybody": "use help clusters cluster uptime outlook history returns parties holders sales"
-    " quality inference trace contract why_not distribute sweep",
+    " quality inference trace contract why_not audit distribute sweep",
     "Holder": "portfolio claim balance notices statement transfer pledges encumber release",
     "Trader": "offers trades buy sell sell_list cancel offerings offering subscribe unsubscribe",
     "Voter": "proposals delegate propose vote withdraw_proposal execute_proposal complete_proposal",
@@ -30,8 +30,8 @@ ROLES: Final = {
     " refund_prepayments",
     "Issuer": "create_cluster pay_holders propose_loan refinance repay_loan cure approve_change"
     " execute_change",
-    "Operator": "offer_gpus assign_gpus withdraw_costs",
-    "Officer": "freeze recover orders confirm execute add_prepayments",
+    "Operator": "offer_gpus assign_gpus import_income withdraw_costs",
+    "Officer": "admit freeze recover orders confirm execute add_prepayments",
     "Local chain": "fund report_hour simulate advance sell_cluster",
 }
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import weakref
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
 
@@ -17,7 +17,7 @@ import click
 from rich.console import Console
 
 from rackstream.chain.explain import HOW_TO_APPLY
-from rackstream.chain.plan import Plan
+from rackstream.chain.plan import Plan, Step
 from rackstream.chain.platform import Platform
 from rackstream.errors import (
     ContractReverted,
@@ -66,6 +66,10 @@ class PausingRun(Run):
     def _print(self, *parts: Part, is_result: bool) -> None:
         self.printed += parts
         super()._print(*parts, is_result=is_result)
+
+    async def before_signing(self, step: Step, terms: Sequence[str]) -> None:
+        # An independent step is not simulated.
+        await self.planned(Plan([step], terms=terms, is_independent=True))
 
     async def accept(self, plan: Plan) -> None:
         if not self.has_accepted(plan.terms):

@@ -8,6 +8,9 @@ from typing import TYPE_CHECKING, Self, cast
 
 from rackstream.kit.cli.run import Run
 from rackstream.library import values
+from rackstream.library.books.admitting import AdmittingVerbs
+from rackstream.library.books.auditing import AuditingVerbs
+from rackstream.library.books.importing import ImportingVerbs
 from rackstream.library.contracts import find_contract
 from rackstream.library.investing import InvestingVerbs
 from rackstream.library.operating import OperatingVerbs
@@ -23,7 +26,16 @@ if TYPE_CHECKING:
     from web3.contract import Contract
 
 
-class PlatformClient(ReadingVerbs, InvestingVerbs, OperatingVerbs, PrepayingVerbs, ShortcutVerbs):
+class PlatformClient(
+    ReadingVerbs,
+    InvestingVerbs,
+    OperatingVerbs,
+    AdmittingVerbs,
+    ImportingVerbs,
+    PrepayingVerbs,
+    AuditingVerbs,
+    ShortcutVerbs,
+):
     """A connection to one platform. Threads can share it: their calls run one after another."""
 
     def __init__(self, runner: Runner, web3: Web3 | None = None) -> None:
@@ -57,9 +69,10 @@ class PlatformClient(ReadingVerbs, InvestingVerbs, OperatingVerbs, PrepayingVerb
     @cached_property
     def web3(self) -> Web3:
         """The `Web3` that was given to `connect`, or a new one for the connection's first node."""
-        from rackstream.library.named_reverts import NamingWeb3
+        from rackstream.library.plain_web3.named_reverts import NamingWeb3
+        from rackstream.library.plain_web3.provider import provider_for
 
-        return self._web3 or NamingWeb3(NamingWeb3.HTTPProvider(self._runner.connection.urls[0]))
+        return self._web3 or NamingWeb3(provider_for(self._runner.connection.urls[0]))
 
     @values.keywords()
     def contract(

@@ -5,6 +5,7 @@ from ape import chain
 from eth_account import Account
 
 import rackstream
+from rackstream.chain.signer import AccountSigner
 from rackstream.errors import Conflict, InvalidInput, TransactionRefused
 from rackstream.features.clusters import gpu_models, template
 from rackstream.keys import WELL_KNOWN_ACCOUNTS
@@ -129,6 +130,87 @@ def test_pay__with_a_reference__pays_once_and_reaches_the_holder(platform):
     due = platform.portfolio(ALICE).claimable_usd6
     with platform.as_account(ALICE) as alice:
         assert alice.claim().send().details["claims"][0]["amountUsd6"] == due > 1_790 * 10**6
+
+
+def test_pay__dollars_are_minted_for_a_month__pays_at_the_first_send(platform):
+    platform.create_cluster(**RACK).send()
+    chain.mine(deltatime=31 * 86_400)
+
+    with platform.as_account(BOB) as customer:
+        order = customer.pay("MINE", 4_100, ref="a")
+        assert "then streams for" in " ".join(order.terms)
+        order.send()
+
+    assert platform.cluster("MINE").received_usd6 == 4_100 * 10**6
+
+
+def write_investors(folder, wallets):
+    rows = [f"{wallet},INV-{number},NL,retail" for number, wallet in enumerate(wallets)]
+    path = folder / "investors.csv"
+    path.write_text("\n".join(["wallet,reference,country,class", *rows]))
+    return path
+
+
+def test_admit__list__signs_nothing_before_it_is_sent_and_admits_once(
+    platform, tmp_path, monkeypatch
+):
+    investors = write_investors(tmp_path, [ALICE, BOB])
+    with monkeypatch.context() as patch:
+        patch.setattr(AccountSigner, "sign", lambda *_: pytest.fail("signed while planning"))
+        order = platform.admit(investors, salt="secret")
+
+    assert [step.text for step in order.transactions] == ["Admit 2 wallets."]
+    assert "retail" in " ".join(order.terms)
+    assert order.send().details["admitted"] == sorted([ALICE, BOB])
+    assert platform.admit(investors, salt="secret").transactions == []
+
+
+def test_admit__one_wallet__is_admitted_only_when_sent(platform):
+    can_receive = platform.contract("IdentityRegistry").functions.canReceive(ALICE)
+
+    order = platform.admit(
+        wallet=ALICE, reference="ann", salt="secret", country="Netherlands", investor_class="retail"
+    )
+
+    assert not can_receive.call()
+    order.send()
+    assert can_receive.call()
+
+
+def test_admit__by_no_kyc_provider__is_refused_when_planned(platform, tmp_path):
+    with platform.as_account(BOB) as stranger, pytest.raises(TransactionRefused, match="provider"):
+        stranger.admit(write_investors(tmp_path, [ALICE]), salt="secret")
+
+
+def test_import_income__invoices__are_paid_when_sent_and_only_once(platform, tmp_path):
+    platform.create_cluster(**RACK).send()
+    platform.fund(platform.address, 1_000)
+    today = platform.advance(days=2).date()
+    invoices = tmp_path / "invoices.csv"
+    invoices.write_text(f"date,amount,reference\n{today},120.50,INV-1\n{today},80,INV-2\n")
+
+    with pytest.raises(Conflict, match=r"you expected \$200.00"):
+        platform.import_income("MINE", invoices, expect=200)
+    order = platform.import_income("MINE", invoices, not_income="INV-2")
+
+    assert platform.cluster("MINE").received_usd6 == 0
+    assert order.send().details["amountUsd6"] == 120_500_000
+    assert platform.import_income("MINE", invoices).send().details["amountUsd6"] == 80_000_000
+    assert platform.import_income("MINE", invoices).transactions == []
+
+
+def test_audit__distributed_income__agrees_and_lists_its_findings(platform):
+    for symbol in ("OTHER", "MINE"):
+        platform.create_cluster(**RACK | {"symbol": symbol}).send()
+    platform.pay("MINE", 100).send()
+    platform.distribute("MINE").send()
+
+    audit = platform.audit("MINE")
+
+    assert audit.agrees
+    assert audit.clusters == [2]
+    assert {finding.section for finding in audit.findings} >= {"waterfall", "holders"}
+    assert str(audit).endswith("Everything that could be checked agrees.")
 
 
 def test_transfer__by_a_real_account__moves_the_shares_once_and_leaves_the_income(platform):

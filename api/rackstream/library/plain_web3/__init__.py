@@ -1,0 +1,1 @@
+"""The `Web3` that the library hands to programs."""
