@@ -1,4 +1,4 @@
-"""Rackstream's verbs for `ape console`. Copy this file to get them in a project of your own."""
+"""Rackstream's verbs for `ape console`. `help()` lists them."""
 
 from rackstream.console.extras import ape_init_extras
 

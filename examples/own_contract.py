@@ -1,6 +1,6 @@
 """Compile your own contract with py-solc-x. It reads the oracle, holds shares and claims.
 
-Outside a clone, first run `pip install py-solc-x` and `python -m solcx.install v0.8.37`.
+It needs py-solc-x with a compiler, as in a clone. For ape, see `rackstream new`.
 """
 
 from pathlib import Path

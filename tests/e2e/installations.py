@@ -14,6 +14,7 @@ import pytest
 from scripts._toolchain.packages import pip_settings, uv_variables
 
 ROOT = Path(__file__).resolve().parents[2]
+_NPM_SETTINGS = Path.home() / ".npmrc"
 
 
 @dataclass(frozen=True)
@@ -28,7 +29,16 @@ class Installation:
         return subprocess.run(**self.options(program, *arguments), capture_output=True)
 
     def options(self, program: str, *arguments: str) -> dict:
-        """For `subprocess`; nothing else of Python, Node or Foundry is on PATH."""
+        """For `subprocess`."""
+        return {
+            "args": [str(self.environment / "bin" / program), *arguments],
+            "cwd": self.folder,
+            "env": self.variables(),
+            "text": True,
+        }
+
+    def variables(self) -> dict[str, str]:
+        """The user's environment; nothing else of Python, Node or Foundry is on PATH."""
         home = self.folder.with_name("home")
         home.mkdir(exist_ok=True)
         inherited = {
@@ -36,21 +46,15 @@ class Installation:
             for name, value in os.environ.items()
             if not name.startswith(("RACKSTREAM_", "PYTHON", "VIRTUAL_ENV", "SOLCX_"))
         }
-        return dict(  # noqa: C408
-            args=[str(self.environment / "bin" / program), *arguments],
-            cwd=self.folder,
-            env=inherited
-            | {
-                "HOME": str(home),
-                "XDG_CONFIG_HOME": str(home / ".config"),
-                "XDG_CACHE_HOME": str(home / ".cache"),
-                "APE_ACCOUNTS_investor_PASSPHRASE": "long passphrase",
-                "PATH": os.defpath,
-                # Where this machine gets its packages from.
-                "NPM_CONFIG_USERCONFIG": str(Path.home() / ".npmrc"),
-            },
-            text=True,
-        )
+        return inherited | {
+            "HOME": str(home),
+            "XDG_CONFIG_HOME": str(home / ".config"),
+            "XDG_CACHE_HOME": str(home / ".cache"),
+            "APE_ACCOUNTS_investor_PASSPHRASE": "long passphrase",
+            "PATH": os.defpath,
+            # Where this machine gets its packages from.
+            "NPM_CONFIG_USERCONFIG": str(_NPM_SETTINGS),
+        }
 
 
 @cache
@@ -77,7 +81,7 @@ def installed(folder, wheel, *options, extras=""):
     return Installation(environment, empty)
 
 
-@pytest.fixture(scope="module")
+@pytest.fixture(scope="session")
 def wheel(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """Built from the source distribution, which has no repository around it."""
     folder = tmp_path_factory.mktemp("wheel")

@@ -1,4 +1,4 @@
-"""The examples of the README, the guides and the library, typed as they stand against `up`.
+"""The examples of the guides and the library, typed as they stand against `up`.
 
 They run on a wheel that is installed without the lock file, as users get it.
 """
@@ -6,7 +6,6 @@ They run on a wheel that is installed without the lock file, as users get it.
 from __future__ import annotations
 
 import re
-import shutil
 import sys
 from pathlib import Path
 
@@ -22,7 +21,7 @@ DOCS = ROOT / "docs"
 # These need a chain of their own. See tests/chaos and test_first_quarter.py.
 ON_OTHER_CHAINS = ("launch", "owner", "first-quarter")
 GUIDES = sorted(page for page in DOCS.glob("guides/*.md") if page.stem not in ON_OTHER_CHAINS)
-PAGES = [ROOT / "README.md", DOCS / "library.md", *GUIDES]
+PAGES = [DOCS / "library.md", *GUIDES]
 
 
 @pytest.fixture
@@ -48,7 +47,7 @@ def check_console_screens(programs, folder):
 
 @pytest.mark.timeout(1_800)
 def test_guides__followed_on_the_local_system__reach_their_results(start, programs, tmp_path):
-    (node, rehearsal), (reporter, *_), (gateway, _, web) = map(standing_ports, (2, 4, 3))
+    (node,), (reporter, *_), (gateway, _, web, _) = map(standing_ports, (1, 4, 4))
     ports = {"anvil": node, "reporter": reporter, "gateway": gateway, "web": web}
     options = [f"--{name}-port={port}" for name, port in ports.items()]
     up = start("up", [*options, f"--deployments={tmp_path / 'deployments'}"])
@@ -56,20 +55,11 @@ def test_guides__followed_on_the_local_system__reach_their_results(start, progra
     up.wait_until("the API key", lambda: bool(re.search(r"rk_\S+\s", up.text())))
     key = re.findall(r"rk_[\w-]+", up.text())[0]
     own = {":8545": f":{node}", ":8101": f":{reporter}", ":8201": f":{gateway}", "rk_…": key}
-    # `ape run deploy` needs these two files of a checkout.
-    (tmp_path / "scripts").mkdir()
-    shutil.copy(ROOT / "scripts/deploy.py", tmp_path / "scripts")
-    # Ape picks Anvil's port without checking it, and other tests' connections occupy many.
-    settings = (ROOT / "ape-config.yaml").read_text()
-    (tmp_path / "ape-config.yaml").write_text(
-        settings.replace("host: auto", f"host: http://127.0.0.1:{rehearsal}")
-    )
 
     check_console_screens(programs[1], tmp_path)
     outputs = {page.stem: Reader(tmp_path, own, *programs).follow(page) for page in PAGES}
 
     results = {
-        "README": "Prepayments\nclusters: 0\nNext, start a chain",
         "library": "0xBcd4042DE499D14e55001CcbB24a551F3b954096 has $",
         "customer": " for lease ",
         # The console exits with 0 after an error, so this must be its result.

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from rackstream.deployment.anvil_binary import find_anvil
 from rackstream.files.presence import is_file
 
 DEFAULTS: Final[dict[str, Any]] = {
@@ -18,8 +17,7 @@ DEFAULTS: Final[dict[str, Any]] = {
 
 
 def configure() -> None:
-    """Configure ape with Rackstream's defaults, which a local `ape-config.yaml` overrides. Also put
-    a cached anvil on PATH."""
+    """Configure ape with Rackstream's defaults, which a local `ape-config.yaml` overrides."""
     from ape import project
     from ape.api.projects import ApeProject
     from ape.managers.config import merge_configs
@@ -27,5 +25,4 @@ def configure() -> None:
 
     file = ApeProject(path=project.path).config_file
     own = load_config(file) if is_file(file) else {}
-    find_anvil()
     project.reconfigure(**merge_configs(DEFAULTS, own))

@@ -53,9 +53,14 @@ def is_checkout(root: Path = Path()) -> bool:
 def find_checkout() -> Path | None:
     """Find the checkout around the working folder, or else the one that this package runs from."""
     here = Path.cwd()
+    return next(filter(is_checkout, (here, *here.parents)), None) or own_clone()
+
+
+def own_clone() -> Path | None:
+    """Return the checkout that this package runs from, or None for an installed copy."""
     module = Path(__file__).resolve()
     around_package = (root for root in module.parents if module.is_relative_to(root / "api"))
-    return next(filter(is_checkout, (here, *here.parents, *around_package)), None)
+    return next(filter(is_checkout, around_package), None)
 
 
 def compile_contracts() -> Any:

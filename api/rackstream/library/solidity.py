@@ -2,11 +2,7 @@
 
 from __future__ import annotations
 
-from importlib.resources import files
-from pathlib import Path
-
-from rackstream.deployment.contract_build import find_checkout
-from rackstream.files.presence import is_dir
+from rackstream.deployment.shipped_files import shipped_root
 
 
 def solidity_remappings() -> dict[str, str]:
@@ -15,9 +11,7 @@ def solidity_remappings() -> dict[str, str]:
     With them, `import "rackstream/oracle/interfaces/IMetricsOracle.sol"` finds the sources in the
     installed package, or in the clone that this package runs from.
     """
-    root = Path(str(files("rackstream") / "solidity"))
-    if not is_dir(root):
-        root = find_checkout() or root
+    root = shipped_root()
     return {
         "rackstream": str(root / "contracts"),
         "@openzeppelin/contracts": str(root / "node_modules/@openzeppelin/contracts"),

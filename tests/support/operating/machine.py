@@ -217,15 +217,16 @@ class Machine(ExitStack):
     def upgrade(self) -> None:
         """The changelog's step for an old machine, and the page's section "Upgrade". They lead to
         the checkout's newest commit."""
-        section = _PAGE[_PAGE.index("## Upgrade") :]
+        section = _PAGE[_PAGE.index("## Upgrade") : _PAGE.index("## The file")]
         changelog = (HERE.parents[2] / "CHANGELOG.md").read_text()
         (gas,) = re.findall(r"`(weeklyCap = [^`]+)`", changelog)
         self.edit(r"\Z", f"\n[gas]\n{gas}\n")
         self.edit(r"\[agent\]", f"[agent]\nport = {standing_ports(1)[0]}")
-        for line in re.findall(r"```sh\n(.*?)```", section, re.DOTALL)[0].splitlines():
+        for line in "".join(re.findall(r"```sh\n(.*?)```", section, re.DOTALL)).splitlines():
             command, _, file = line.partition(" > ")
-            if line.startswith("pip"):
+            if " -m venv " in line:
                 self._make_environment(sys.executable, "venv")
+            elif line.startswith("pip"):
                 head = ["git", "-C", HERE, "rev-parse", "HEAD"]
                 self._pip(line, subprocess.check_output(head, text=True).strip())
             elif file:

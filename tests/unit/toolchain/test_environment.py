@@ -64,7 +64,7 @@ def test_find_python__only_the_venvs_own_interpreter__fails(tmp_path, monkeypatc
 def test_supported_version__pyproject_image_and_readme__all_agree():
     major, minor = map(int, environment.SUPPORTED.split("."))
     project = tomllib.loads((environment.ROOT / "pyproject.toml").read_text())["project"]
-    assert project["requires-python"] == f">={major}.{minor},<{major}.{minor + 1}"
+    assert project["requires-python"] == f">={major}.{minor}"
     assert f"python:{major}.{minor}-" in (environment.ROOT / "Containerfile").read_text()
     assert f"Python {major}.{minor} and make" in (environment.ROOT / "README.md").read_text()
 

@@ -102,3 +102,17 @@ def test_self_contained__without_its_documents__reads_the_same_as_json_and_toml(
 
     assert read(path.with_suffix(".json")) == cluster
     assert cluster_file.read_document(section, path, (), needs_gpus=False) == cluster
+
+
+@pytest.mark.parametrize("terms", ["--owned --value 150000 --age '2 years'", "--offering"])
+def test_template__no_loans__leaves_out_only_the_loan(terms):
+    usual = tomllib.loads(run(f"cluster template {terms}").stdout)
+    without = tomllib.loads(run(f"cluster template {terms} --no-loans").stdout)
+
+    assert usual.keys() - without.keys() == {"loans"}
+
+
+def test_template__offering_without_loans__raises_the_whole_price():
+    offering = tomllib.loads(run("cluster template --offering --no-loans").stdout)["offering"]
+
+    assert offering["softCap"] * 100 == 280_000

@@ -18,7 +18,7 @@ WebAssembly.Table.prototype.set = function (index, entry) {
   entries[index] = entry;
 };
 
-const solc = require(path.join(__dirname, '..', '..', 'node_modules', 'solc'));
+const solc = require('solc');
 const args = process.argv.slice(2);
 
 function values(option) {
@@ -48,7 +48,7 @@ function main() {
   const roots = [...values('--base-path'), ...values('--include-path')];
   if (roots.length === 0) roots.push('.');
   // ape compiles a copy of the project that holds the contracts and not node_modules.
-  roots.push(path.join(__dirname, '..', '..'));
+  roots.push(path.resolve(require.resolve('solc'), '..', '..', '..'));
   const readImport = (name) => {
     const found = roots.map((root) => path.resolve(root, name)).find((file) => fs.existsSync(file));
     return found ? { contents: fs.readFileSync(found, 'utf8') } : { error: 'not found: ' + name };

@@ -1,0 +1,1 @@
+"""`rackstream new`: writes an ape project that depends on Rackstream."""
