@@ -1,5 +1,5 @@
 """Tokenise, measure and pay a GPU cluster on this machine."""
 
-from rackstream.dev.demo.command import cli
+from rackstream.simulate.demo.command import cli
 
 __all__ = ["cli"]

@@ -1,5 +1,5 @@
 """Keep a whole local system running until Ctrl-C."""
 
-from rackstream.dev.localnet.command import cli
+from rackstream.simulate.up.command import cli
 
 __all__ = ["cli"]

@@ -19,7 +19,7 @@ from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 from ape.managers.accounts import TestAccountManager
 
-from rackstream.features.platform.rollout import RoleHolders
+from rackstream.own.platform.rollout import RoleHolders
 from tests.support.chain import built
 from tests.support.chain.isolation import own_branch, restored_chain, start_clock
 from tests.support.chain.lean_ape import make_lean

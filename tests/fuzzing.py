@@ -24,8 +24,8 @@ ROOT: Final = Path(__file__).parents[1]
 TARGETS: Final = {
     "sample decoder": "tests/unit/domain/test_samples.py",
     "peer protocol": "tests/integration/test_peer_protocol.py",
-    "dcgm text parser": "tests/unit/agent/test_dcgm.py",
-    "GPU reports": "tests/unit/attestation/test_verifier.py",
+    "dcgm text parser": "tests/unit/oracle/agent/test_dcgm.py",
+    "GPU reports": "tests/unit/domain/attestation/test_verifier.py",
 }
 
 _PASSED = re.compile(r"(\d+) passing,")

@@ -41,8 +41,8 @@ _PROBE = "import sys, venv, ensurepip; print(*sys.version_info[:2], sep='.')"
 
 # The large libraries of the demo, in two halves of about the same size, and those of the tests.
 _COMMON_IMPORTS = (
-    "matplotlib.figure, rackstream.dev.demo.run",
-    "alembic.command, rackstream.gateway.__main__, rackstream.oracle.__main__",
+    "matplotlib.figure, rackstream.simulate.demo.run",
+    "alembic.command, rackstream.sell.gateway.__main__, rackstream.oracle.__main__",
 )
 _DEVELOPMENT_IMPORTS = ("ape.contracts, ape.managers.project, ape_foundry.provider, web3",)
 

@@ -97,7 +97,7 @@ def main() -> None:
         binary.chmod(0o755)
         link(tool, binary)
     solcx = TOOLCHAIN / "solcx"
-    front = ROOT / "api" / "rackstream" / "deployment" / "solc_package" / "solc.js"
+    front = ROOT / "api" / "rackstream" / "kit" / "deployment" / "solc_package" / "solc.js"
     write_node_command(BIN / "solc", front)
     # py-solc-x and ape-solidity look for a versioned file in SOLCX_BINARY_PATH before any download.
     write_node_command(solcx / f"solc-v{SOLC_VERSION}", front)

@@ -4,7 +4,7 @@ The newest contract release's Solidity sources go to the environment's `share/ra
 from the release's archive, which also has the OpenZeppelin files that they import. So the build
 needs no npm, and the interfaces match the contracts that the wheel deploys.
 
-A start-up line gives ape its tools: see `api/rackstream/project/README.md`.
+A start-up line gives ape its tools: see `api/rackstream/cli/project/README.md`.
 """
 
 from __future__ import annotations

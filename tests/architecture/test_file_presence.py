@@ -1,10 +1,10 @@
-"""The package asks `rackstream.files.presence` whether a file is there, and never pathlib."""
+"""The package asks `rackstream.base.files.presence` whether a file is there, and never pathlib."""
 
 import ast
 
 from tests.architecture.tree import files, python_tree, short
 
-QUERIES = "api/rackstream/store/x402_"
+QUERIES = "api/rackstream/base/store/x402_"
 """These files call SQLAlchemy's `exists`."""
 
 

@@ -15,14 +15,14 @@ READ_WITHOUT_SIZE_LIMIT = re.compile(
 )
 
 EXEMPT_FILES = {
-    "http/limited.py": "defines the limited clients",
-    "http/pool.py": "reads in parts, and `read_all` takes a limit",
+    "base/http/limited.py": "defines the limited clients",
+    "base/http/pool.py": "reads in parts, and `read_all` takes a limit",
     "client/transport.py": "its docstring shows a user's own client",
-    "dev/local_platform/saving.py": "reads its own child's WebSocket, whose messages are limited",
-    "dev/localnet/anvil.py": "reads the state of its own child process",
-    "gateway/inference/upstream.py": "limits each event of a stream, and truncates refusals",
+    "simulate/local/saving.py": "reads its child's WebSocket, whose messages are limited",
+    "simulate/localnet/anvil.py": "reads the state of its own child process",
+    "sell/gateway/inference/upstream.py": "limits each event of a stream, and truncates refusals",
     "kit/processes.py": "reads only a status",
-    "library/plain_web3/provider.py": "is the session of a program's own web3 calls",
+    "library/bridges/web3_provider.py": "is the session of a program's own web3 calls",
 }
 
 

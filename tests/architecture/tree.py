@@ -11,8 +11,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 
-SERVICES = [path.parent.name for path in sorted(ROOT.glob("api/rackstream/*/__main__.py"))]
-"""The folders that `rackstream NAME` starts."""
+PACKAGE = ROOT / "api" / "rackstream"
 
 _SKIPPED = {
     "node_modules", "out", "var", "cache", "__pycache__", ".cache", ".git", ".venv", ".toolchain",
@@ -78,3 +77,17 @@ def _imports(path: Path) -> Iterator[tuple[int, str]]:
 def is_within(module: str, package: str) -> bool:
     """Whether a module is a package or inside it."""
     return module == package or module.startswith(f"{package}.")
+
+
+def module_name(path: Path) -> str:
+    """`sell/gateway/app` for the module of that name, and the folder for an `__init__`."""
+    return path.relative_to(PACKAGE).with_suffix("").as_posix().removesuffix("/__init__")
+
+
+@cache
+def package_imports(path: Path) -> set[str]:
+    """The package's modules and folders that a file imports, as `module_name` writes them. Imports
+    in functions and for the type checker count too."""
+    names = (module.split(".") for _, module in python_imports(path))
+    own = ("/".join(parts[1:]) for parts in names if parts[0] == "rackstream" and parts[1:])
+    return {name for name in own if (PACKAGE / name).is_dir() or (PACKAGE / f"{name}.py").exists()}

@@ -11,7 +11,7 @@ import pytest
 
 from rackstream.chain import deployments
 from rackstream.chain.abi import contract_abi
-from rackstream.formatting import CENT
+from rackstream.domain.formatting import CENT
 from tests.support.chain.old_node import OldNode
 from tests.support.features.year_old import STATEMENT, Reader, year_old_platform
 from tests.support.operating.machine import APPLY, Machine

@@ -15,7 +15,9 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.hashes import SHA384
 from rich.console import Console
 
-from rackstream.dev.localnet import dev_accounts
+from rackstream.base.store.database import Database
+from rackstream.base.store.embedded import EmbeddedPostgres
+from rackstream.base.store.samples.proofs import ProofStore
 from rackstream.domain.attestation.admission import judge
 from rackstream.domain.attestation.promise import name_with_pdi
 from rackstream.domain.attestation.proofs import parse_proof
@@ -25,13 +27,11 @@ from rackstream.domain.telemetry.epochs import EPOCH_MS, epoch_start
 from rackstream.domain.telemetry.gpu_set import GpuRecord
 from rackstream.domain.telemetry.roster import Roster
 from rackstream.domain.telemetry.rules import NEW_SWITCH_OVERS, schedule_of
-from rackstream.oracle.proofs.admissions import Admissions
-from rackstream.oracle.proofs.intake import ProofIntake
-from rackstream.oracle.samples.workers import Workers
-from rackstream.store.database import Database
-from rackstream.store.embedded import EmbeddedPostgres
-from rackstream.store.samples.proofs import ProofStore
-from rackstream.types import LOCAL_CHAIN_ID, STILL_IN_SERVICE_MS
+from rackstream.domain.types import LOCAL_CHAIN_ID, STILL_IN_SERVICE_MS
+from rackstream.oracle.server.proofs.admissions import Admissions
+from rackstream.oracle.server.proofs.intake import ProofIntake
+from rackstream.oracle.server.samples.workers import Workers
+from rackstream.simulate.localnet import dev_accounts
 from tests.bench.tables import FOLDER, WIDTH, Aim, Table, aims
 from tests.support.measuring.proving import FAMILY, MODEL, proof_of
 

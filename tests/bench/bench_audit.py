@@ -25,7 +25,7 @@ from rackstream.domain.telemetry.figures import epoch_figures
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
 from rackstream.domain.telemetry.reports import ClusterReport, Report
 from rackstream.domain.telemetry.samples import Sample, SampleBatch, SampleSet, sign_batch
-from rackstream.types import (
+from rackstream.domain.types import (
     STILL_IN_SERVICE_MS,
     ClusterId,
     EnergySource,

@@ -18,8 +18,8 @@ from unittest.mock import patch
 import httpx
 
 import rackstream
-from rackstream.formatting import parse_utc
-from rackstream.recordings.gpu_metrics import BUSY, ENERGY
+from rackstream.domain.formatting import parse_utc
+from rackstream.oracle.recordings.gpu_metrics import BUSY, ENERGY
 from tests.bench.tables import Aim, Table, publish
 from tests.support.measuring.prometheus import backfill, cluster_file, line, prometheus
 

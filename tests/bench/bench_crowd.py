@@ -11,8 +11,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 import rackstream
-from rackstream.dev.localnet.anvil import Anvil
-from rackstream.formatting import parse_utc
+from rackstream.domain.formatting import parse_utc
+from rackstream.simulate.localnet.anvil import Anvil
 from tests.bench.tables import Aim, Table, publish
 from tests.support.features.crowd import crowd_of, write_list
 from tests.support.servers.ports import standing_ports

@@ -13,7 +13,7 @@ from rackstream.domain.signing.signatures import Signer, require_signer
 from rackstream.domain.telemetry.figures import epoch_figures
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
 from rackstream.domain.telemetry.samples import Sample, SampleBatch, sample_leaf
-from rackstream.types import (
+from rackstream.domain.types import (
     LOCAL_CHAIN_ID,
     STILL_IN_SERVICE_MS,
     Address,

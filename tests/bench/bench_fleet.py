@@ -15,9 +15,9 @@ from statistics import mean, median
 import httpx
 import pytest
 
-from rackstream.dev.localnet.anvil import rpc
-from rackstream.dev.localnet.dev_accounts import Account
 from rackstream.kit.processes import Program
+from rackstream.simulate.localnet.anvil import rpc
+from rackstream.simulate.localnet.dev_accounts import Account
 from tests.bench import tables
 from tests.bench.environments import package_source
 from tests.bench.fleet import programs

@@ -14,9 +14,9 @@ import psutil
 import pytest
 from aiohttp import web
 
-from rackstream.concurrency import cancel
-from rackstream.gateway.inference.request import Endpoint
+from rackstream.base.concurrency import cancel
 from rackstream.kit.processes import Program, is_answering
+from rackstream.sell.gateway.inference.request import Endpoint
 from tests.bench.gateway.scene import CUSTOMERS, Scene, prompts
 from tests.bench.gateway.speed import SHORT, Server, measure_round
 from tests.support.deployments.chain_state import make_chain_state
@@ -50,7 +50,7 @@ def start_gateway(scene, name, checkout, stack):
     }
     program = Program(
         name=name,
-        command=[python_for(environment["PYTHONPATH"]), "-m", "rackstream.gateway"],
+        command=[python_for(environment["PYTHONPATH"]), "-m", "rackstream", "gateway"],
         environment=environment,
         log=scene.shop.folder / f"{name}.log",
         is_ready=partial(is_answering, f"http://127.0.0.1:{port}/readyz"),

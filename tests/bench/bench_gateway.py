@@ -13,7 +13,7 @@ from statistics import median
 
 import pytest
 
-from rackstream.store.embedded import EmbeddedPostgres
+from rackstream.base.store.embedded import EmbeddedPostgres
 from tests.bench.gateway.paying_out import measure_paying_out
 from tests.bench.gateway.replay import recorded, replay
 from tests.bench.gateway.results import Results, publish, write

@@ -9,14 +9,14 @@ import httpx
 import psutil
 from rich.console import Console
 
-from rackstream.concurrency import map_concurrently
+from rackstream.base.concurrency import map_concurrently
 from rackstream.domain.leases.lease_statement import leases_domain
 from rackstream.domain.telemetry.epochs import epoch_end, epoch_window_ms
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
 from rackstream.domain.telemetry.samples import Sample
-from rackstream.features.leases.reader.statements import StatementCollector
-from rackstream.features.leases.tasks import PARALLEL_LEASES
-from rackstream.types import LOCAL_CHAIN_ID, STILL_IN_SERVICE_MS
+from rackstream.domain.types import LOCAL_CHAIN_ID, STILL_IN_SERVICE_MS
+from rackstream.sell.leases.reader.statements import StatementCollector
+from rackstream.sell.leases.tasks import PARALLEL_LEASES
 from tests.bench.tables import FOLDER, WIDTH, Table
 from tests.support.deployments.chain_state import make_chain_state
 from tests.support.measuring.leasing import LESSEE, OPERATOR, Leasing

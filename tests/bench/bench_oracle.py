@@ -7,8 +7,8 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from rackstream.store.embedded import EmbeddedPostgres
-from rackstream.types import Epoch
+from rackstream.base.store.embedded import EmbeddedPostgres
+from rackstream.domain.types import Epoch
 from tests.bench.oracle.fleet import Fleet
 from tests.bench.oracle.latency import measure_epoch
 from tests.bench.oracle.results import Results, publish

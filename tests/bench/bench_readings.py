@@ -7,6 +7,8 @@ import os
 import random
 import shutil
 import subprocess
+import time
+from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from datetime import date, timedelta
@@ -16,11 +18,12 @@ from statistics import median
 import httpx
 import pytest
 
+from rackstream.domain.types import LOCAL_CHAIN_ID
 from rackstream.kit.processes import Program, is_listening, service_environment
-from rackstream.types import LOCAL_CHAIN_ID
+from rackstream.simulate.localnet.anvil import Anvil
 from tests.bench.bench_requests import idle_rate
 from tests.bench.environments import package_source
-from tests.bench.readings.history import HOLDERS, STATE, saved_chain
+from tests.bench.readings.history import HOLDERS
 from tests.bench.readings.measured import RESULT
 from tests.bench.readings.proxy import RecordingProxy
 from tests.bench.tables import FOLDER, Aim, Table, publish
@@ -29,6 +32,7 @@ from tests.support.servers.ports import standing_ports
 
 ROOT = Path(__file__).resolve().parents[2]
 RECORD = f"deployments/{LOCAL_CHAIN_ID}.json"
+STATE = "chain.json"
 MEASURED = "import tests.bench.readings.measured as measured; measured."
 ROUNDS = 5
 ROWS = 190_000
@@ -86,6 +90,18 @@ class Release:
         return result
 
 
+@contextmanager
+def saved_chain(folder: Path, port: int) -> Iterator[Anvil]:
+    """Run the folder's chain. Only a checkpoint changes the folder."""
+    anvil = Anvil(port, folder / STATE, folder / "anvil.log", genesis_time=int(time.time()))
+    anvil.options = ("--prune-history", "500")
+    anvil.start()
+    try:
+        yield anvil
+    finally:
+        anvil.stop()
+
+
 def kept_history(peer: Release) -> Path:
     """Return the folder of the year-old chain. The peer builds it once."""
     folder = FOLDER / "readings" / "chain"
@@ -93,7 +109,9 @@ def kept_history(peer: Release) -> Path:
         shutil.rmtree(folder, ignore_errors=True)
         folder.mkdir(parents=True)
         (port,) = standing_ports(1)
-        peer.run(peer.python, "-m", "tests.bench.readings.history", str(folder), str(port))
+        with saved_chain(folder, port) as anvil:
+            peer.run(peer.python, "-m", "tests.bench.readings.history", str(folder), anvil.url)
+            anvil.checkpoint()
     return folder
 
 

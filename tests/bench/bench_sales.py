@@ -5,8 +5,8 @@ from time import perf_counter
 
 from sqlalchemy import text
 
-from rackstream.store.database import Database
-from rackstream.store.usage.daily_sales import DailySales
+from rackstream.base.store.database import Database
+from rackstream.base.store.usage.daily_sales import DailySales
 
 FILL = text(
     "insert into receipts (id, payer, key, cluster_id, model_id, charge_usd6, served_at, content,"

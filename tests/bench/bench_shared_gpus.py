@@ -10,7 +10,7 @@ from rackstream.domain.attestation import shared_gpus
 from rackstream.domain.attestation.shared_gpus import Listing
 from rackstream.domain.telemetry.gpu_set import GpuRecord
 from rackstream.domain.telemetry.gpu_table import GpuTable
-from rackstream.types import STILL_IN_SERVICE_MS
+from rackstream.domain.types import STILL_IN_SERVICE_MS
 
 MILLION = 1_000_000
 

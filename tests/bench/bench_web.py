@@ -25,15 +25,15 @@ from ape.contracts import ContractInstance
 from playwright.async_api import Browser
 from rich.console import Console
 
+from rackstream.base.store.chain_index import ChainIndexStore, IndexBatch
+from rackstream.base.store.database import Database
 from rackstream.chain import deployments
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import ContractRecord, Deployment
-from rackstream.index.indexer import ChainIndexer
-from rackstream.index.queries import IndexQueries
-from rackstream.store.chain_index import ChainIndexStore, IndexBatch
-from rackstream.store.database import Database
-from rackstream.types import LOCAL_CHAIN_ID, ClusterId
-from rackstream.web.history import account_history, cluster_history
+from rackstream.domain.types import LOCAL_CHAIN_ID, ClusterId
+from rackstream.host.web.history import account_history, cluster_history
+from rackstream.kit.index.indexer import ChainIndexer
+from rackstream.kit.index.queries import IndexQueries
 from tests.bench.tables import FOLDER, WIDTH, Aim, aims
 from tests.bench.web import busy_market, chain_double
 from tests.bench.web.full_index import FullIndex, account
@@ -46,7 +46,7 @@ from tests.support.servers.database import Postgres, url
 from tests.support.servers.ports import standing_ports
 from tests.support.website.pages import text_of
 from tests.support.website.server import deployment_of
-from tests.unit.index.conftest import earn
+from tests.unit.kit.index.conftest import earn
 
 __all__ = ["browser", "url"]
 

@@ -30,8 +30,8 @@ from playwright.async_api import (
 from rackstream.chain.batches import BatchingClient
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.views import IncomeKind
+from rackstream.host.web.app import create_app
 from rackstream.kit.web.admissions import AdmissionsClient
-from rackstream.web.app import create_app
 from tests.support.clock import ManualClock
 from tests.support.contracts.scenario import SHARE, USD, Scenario
 from tests.support.contracts.system import deploy_share

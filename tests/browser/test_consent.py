@@ -7,11 +7,11 @@ from typing import Final
 
 import pytest
 
-import rackstream.web
+import rackstream.host.web
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
-SCRIPT: Final = Path(rackstream.web.__file__).with_name("static") / "consent.js"
+SCRIPT: Final = Path(rackstream.host.web.__file__).with_name("static") / "consent.js"
 
 COVERS: Final = """([accepted, fresh, collects]) => {
   const consent = newConsent({ collects });

@@ -15,8 +15,8 @@ from playwright.async_api import Route, expect
 from rackstream.chain.contracts import ZERO_ADDRESS
 from rackstream.domain.payments.api_key import ApiKey
 from rackstream.domain.payments.work import model_id_of
-from rackstream.features.leases.extension import plan_extension
-from rackstream.features.payments import plans
+from rackstream.sell.leases.extension import plan_extension
+from rackstream.sell.payments import plans
 from tests.browser.conftest import HOSTILE_NAME, Market, follow, keep_picture
 from tests.browser.test_pages import check_looks
 from tests.support.contracts.payments import CollectingGateway

@@ -9,7 +9,7 @@ from ape import chain
 from ape.api import AccountAPI
 from playwright.async_api import expect
 
-from rackstream.formatting import cents, dollars, price
+from rackstream.domain.formatting import cents, dollars, price
 from tests.browser.conftest import HOSTILE_NAME, Market, keep_picture
 from tests.browser.test_pages import LOOKS, faults
 from tests.support.contracts.borrowing import PRINCIPAL, BorrowingRaise, offer_and_borrow

@@ -5,8 +5,8 @@ import re
 import pytest
 from playwright.async_api import expect
 
-from rackstream.features.income.sources import PayerReader
 from rackstream.kit.caches import missing_parts
+from rackstream.own.income.sources import PayerReader
 from tests.browser.conftest import PHONE, Market
 from tests.browser.first_screen import check_first_screen
 from tests.browser.test_pages import check_looks

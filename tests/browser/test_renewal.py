@@ -12,7 +12,13 @@ from playwright.async_api import Route
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 SCRIPT: Final = (
-    Path(__file__).resolve().parents[2] / "api" / "rackstream" / "web" / "static" / "rackstream.js"
+    Path(__file__).resolve().parents[2]
+    / "api"
+    / "rackstream"
+    / "host"
+    / "web"
+    / "static"
+    / "rackstream.js"
 )
 
 

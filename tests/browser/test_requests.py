@@ -8,9 +8,9 @@ from ape import chain, networks
 
 from rackstream.chain.batches import BatchingClient
 from rackstream.chain.contracts import ClusterShare
-from rackstream.errors import NodeRefused
-from rackstream.types import Address
-from rackstream.web.app import create_app
+from rackstream.domain.errors import NodeRefused
+from rackstream.domain.types import Address
+from rackstream.host.web.app import create_app
 from tests.browser.conftest import ORIGIN
 from tests.support.chain.lean_ape import PAST_STATES
 from tests.support.clock import ManualClock
@@ -147,7 +147,7 @@ async def test_claim__more_clusters_than_allowed__simulates_and_pays_the_best_on
         return await simulate(share, owner, **options)
 
     monkeypatch.setattr(ClusterShare, "would_claim", would_claim)
-    monkeypatch.setattr("rackstream.features.portfolios.claims.MAX_CLAIMS", 1)
+    monkeypatch.setattr("rackstream.invest.portfolios.claims.MAX_CLAIMS", 1)
     prepared = (await server.get(f"/portfolio/{holder.address}/claim?clusters=2,1")).json()
 
     assert simulated == [prepared["to"]] == [market.shares[0].address]

@@ -7,7 +7,7 @@ from ape import chain, networks
 from ape.api import AccountAPI
 from playwright.async_api import expect
 
-from rackstream.formatting import cents, dollars
+from rackstream.domain.formatting import cents, dollars
 from tests.browser.conftest import Market, keep_picture
 from tests.support.contracts.enforcement import ALL
 from tests.support.website.browser_wallet import (

@@ -16,7 +16,7 @@ from pathlib import Path
 
 from rich.console import Console
 
-from rackstream.deployment.contract_build import ensure_compiled
+from rackstream.kit.deployment.contract_build import ensure_compiled
 from tests.chaos.drawing import drawn
 from tests.chaos.run import run
 from tests.chaos.schedule import FULL, SHORT

@@ -12,7 +12,7 @@ from abc import abstractmethod
 from collections.abc import Mapping
 from typing import Any
 
-from rackstream.dev.localnet.dev_accounts import Account
+from rackstream.simulate.localnet.dev_accounts import Account
 from tests.chaos import registry
 from tests.chaos.fault import Fault, Replaying
 from tests.chaos.schedule import ACCOUNTS, DURING, SETTLING, Notice

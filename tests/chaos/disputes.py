@@ -13,10 +13,10 @@ from typing import Any, ClassVar, Final
 
 from ape import accounts
 
-from rackstream.dev.localnet import dev_accounts
-from rackstream.features.reporters.plans import disputes
-from rackstream.features.reporters.reader import DisputeState
-from rackstream.types import ClusterId
+from rackstream.domain.types import ClusterId
+from rackstream.oracle.reporters.plans import disputes
+from rackstream.oracle.reporters.reader import DisputeState
+from rackstream.simulate.localnet import dev_accounts
 from tests.chaos.fault import Fault, Replaying
 from tests.chaos.registry import Act
 from tests.chaos.schedule import Drawing

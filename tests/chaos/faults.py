@@ -16,7 +16,7 @@ from abc import abstractmethod
 from collections.abc import Callable
 from typing import Any, ClassVar, Final
 
-from rackstream.dev.localnet.anvil import Anvil, NodeGone, RpcRefused, rpc
+from rackstream.simulate.localnet.anvil import Anvil, NodeGone, RpcRefused, rpc
 from tests.chaos.changes import EquivocatorSlashed, KeyRotated, ReporterReplaced, SeatChanged
 from tests.chaos.disputes import ChallengeLost, ChallengeWon, Disputed
 from tests.chaos.fault import Fault, Replaying

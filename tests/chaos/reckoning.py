@@ -20,7 +20,7 @@ from sqlalchemy import make_url
 from rackstream.domain.signing.codec import parse_digest, to_hex
 from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.domain.telemetry.samples import Sample, SignedBatch, parse_batch
-from rackstream.types import ClusterId, Epoch
+from rackstream.domain.types import ClusterId, Epoch
 from tests.chaos.changes import ReporterReplaced
 from tests.chaos.disputes import CORRECTED, bonds
 from tests.chaos.schedule import ACCOUNTS, REPORTERS

@@ -14,11 +14,11 @@ from typing import Any
 from ape import accounts
 
 from rackstream.chain import deployments
-from rackstream.dev.localnet import dev_accounts
-from rackstream.dev.localnet.anvil import rpc
-from rackstream.dev.localnet.dev_accounts import Account
-from rackstream.features.reporters.plans import disputes, reporters
-from rackstream.types import LOCAL_CHAIN_ID
+from rackstream.domain.types import LOCAL_CHAIN_ID
+from rackstream.oracle.reporters.plans import disputes, reporters
+from rackstream.simulate.localnet import dev_accounts
+from rackstream.simulate.localnet.anvil import rpc
+from rackstream.simulate.localnet.dev_accounts import Account
 from tests.support.chain.ape_chain import connected
 from tests.support.contracts.system import instance
 from tests.support.deployments import reporter_setup

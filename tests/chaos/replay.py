@@ -23,7 +23,7 @@ from collections.abc import Awaitable, Callable
 from typing import Final
 
 from rackstream.domain.telemetry.epochs import epoch_end, epoch_start
-from rackstream.types import CLOSE_SECONDS, ROUND_SECONDS, Epoch
+from rackstream.domain.types import CLOSE_SECONDS, ROUND_SECONDS, Epoch
 from tests.chaos.changes import SeatChanged
 from tests.chaos.faults import CHANGES, DISPUTES, KINDS, PASSING, Kill
 from tests.chaos.schedule import ANNOUNCED, DURING, OFFSETS, REPORTED, SETTLING, Schedule, Strike

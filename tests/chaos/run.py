@@ -8,9 +8,9 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from rackstream.hosting.postgres import Postgres
+from rackstream.domain.types import ClusterId
+from rackstream.host.machine.postgres import Postgres
 from rackstream.kit.processes import run_stopped_by_signals
-from rackstream.types import ClusterId
 from tests.chaos import telemetry
 from tests.chaos.drawing import drawn
 from tests.chaos.faults import Kill
@@ -28,7 +28,7 @@ def run(seed: int, scale: Scale, folder: Path, tell: Callable[[str], None]) -> R
     measured = telemetry.drawn(seed, scale.epochs, folder)
     schedule = drawn(seed, scale)
     stage = staged(folder, {cluster: one.gpus for cluster, one in measured.items()}, schedule)
-    # Short, and where the user of root's server may enter: see `rackstream.store.embedded`.
+    # Short, and where the user of root's server may enter: see `rackstream.base.store.embedded`.
     with TemporaryDirectory(prefix="rackstream-postgres-") as data:
         postgres = Postgres(Path(data) / "data")
         postgres.start()

@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Final
 
-from rackstream.dev.localnet import dev_accounts
-from rackstream.dev.localnet.dev_accounts import Account
+from rackstream.simulate.localnet import dev_accounts
+from rackstream.simulate.localnet.dev_accounts import Account
 
 REPORTERS: Final = tuple(account.name for account in dev_accounts.REPORTERS)
 """Each names a seat too: its process, links and door are those of whoever has the seat."""

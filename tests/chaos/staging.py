@@ -8,10 +8,10 @@ from types import SimpleNamespace
 
 from rackstream.chain import deployments
 from rackstream.chain.deployments import ContractRecord, Deployment
-from rackstream.dev.localnet import dev_accounts
 from rackstream.domain.telemetry.epochs import epoch_start
 from rackstream.domain.telemetry.gpu_set import GpuSet
-from rackstream.types import LOCAL_CHAIN_ID, ClusterId, Epoch
+from rackstream.domain.types import LOCAL_CHAIN_ID, ClusterId, Epoch
+from rackstream.simulate.localnet import dev_accounts
 from tests.chaos.faults import CHANGES
 from tests.chaos.schedule import ANNOUNCED, NOTICE_EPOCHS, OFFSETS, Schedule
 from tests.support.contracts.scenario import Scenario, travel_to

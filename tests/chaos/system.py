@@ -20,12 +20,12 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from rackstream.dev.localnet import dev_accounts
-from rackstream.dev.localnet.dev_accounts import Account
 from rackstream.domain.signing.codec import parse_uint
-from rackstream.hosting.postgres import Postgres
+from rackstream.domain.types import LOCAL_CHAIN_ID, ClusterId
+from rackstream.host.machine.postgres import Postgres
 from rackstream.kit.processes import service_environment
-from rackstream.types import LOCAL_CHAIN_ID, ClusterId
+from rackstream.simulate.localnet import dev_accounts
+from rackstream.simulate.localnet.dev_accounts import Account
 from tests.chaos.registry import Registry
 from tests.chaos.schedule import ACCOUNTS, REPORTERS, Schedule
 from tests.chaos.telemetry import AGENTS, ANCHOR_MS, IDLE_WATTS, PEAK_WATTS, Telemetry

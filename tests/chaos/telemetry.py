@@ -7,13 +7,13 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from rackstream.dev.localnet import dev_accounts
-from rackstream.dev.localnet.dev_accounts import Account
 from rackstream.domain.telemetry.epochs import epoch_start
 from rackstream.domain.telemetry.gpu_set import GpuSet
-from rackstream.recordings.files import load_trace
-from rackstream.recordings.replay import gpu_set_of_trace
-from rackstream.types import ClusterId
+from rackstream.domain.types import ClusterId
+from rackstream.oracle.recordings.files import load_trace
+from rackstream.oracle.recordings.replay import gpu_set_of_trace
+from rackstream.simulate.localnet import dev_accounts
+from rackstream.simulate.localnet.dev_accounts import Account
 from tests.support.measuring.reporting import FIRST_EPOCH
 from tests.support.measuring.seconds import HOUR, Container
 

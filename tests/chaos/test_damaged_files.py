@@ -13,7 +13,7 @@ import subprocess
 import pytest
 
 import rackstream
-from rackstream.errors import ConfigurationError
+from rackstream.domain.errors import ConfigurationError
 from tests.support.operating.machine import APPLY, Machine
 
 OUTBOX = "var/agent/outbox.sqlite"

@@ -23,7 +23,7 @@ import pytest
 
 from rackstream.domain.payments.x402 import PAYMENT_RESPONSE_HEADER, PaymentResponse
 from rackstream.domain.signing.hashing import keccak256
-from rackstream.hosting.keystores import ensure_key
+from rackstream.host.machine.keystores import ensure_key
 from tests.support.operating import ordinary_user
 from tests.support.operating.hosted import ACCESS_KEY
 from tests.support.operating.logout import remove_ipc_of

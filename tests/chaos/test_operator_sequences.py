@@ -18,10 +18,10 @@ import pytest
 
 import rackstream
 from rackstream.domain.telemetry.epochs import epoch_at
-from rackstream.features.clusters import gpu_manifests
-from rackstream.hosting import keystores, serve, successors
+from rackstream.domain.types import UINT32_MAX
+from rackstream.host.machine import keystores, serve, successors
 from rackstream.kit.cli.accounts import address_in
-from rackstream.types import UINT32_MAX
+from rackstream.own.clusters import gpu_manifests
 from tests.support.cli.hosting import run
 from tests.support.operator_site import HOLDER, OPERATOR, SPONSOR, TRUSTEE, Site
 

@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from rackstream.dev.scenario import scenario_file
-from rackstream.errors import RackstreamError
-from rackstream.features.clusters import cluster_file
-from rackstream.gateway.inference.fleet import load_fleet
-from rackstream.hosting import config
+from rackstream.domain.errors import RackstreamError
+from rackstream.host.machine import config
+from rackstream.own.clusters import cluster_file
+from rackstream.sell.gateway.inference.fleet import load_fleet
+from rackstream.simulate.scenario import scenario_file
 
 UNKNOWN = "qqqq"
 SERVICES = ("[reporter]", "[agent]", "[gateway]", "[keeper]", "[web]", "[admissions]")

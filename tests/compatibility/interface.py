@@ -25,7 +25,7 @@ import click
 from ape.cli import ConnectedProviderCommand
 from pydantic_core import PydanticUndefined
 
-from rackstream import settings
+from rackstream.base import settings
 from rackstream.chain import contract_releases
 from rackstream.cli.root import COMMANDS
 from scripts._toolchain.reference import rest_documents

@@ -9,8 +9,8 @@ from click.testing import CliRunner
 
 import rackstream
 from rackstream.cli.root import rackstream as command
-from rackstream.hosting.postgres import Postgres
-from rackstream.notify.destinations import Destination
+from rackstream.host.machine.postgres import Postgres
+from rackstream.host.notify.destinations import Destination
 from tests.compatibility.stored import unpack
 from tests.support.servers.inboxes import Webhook
 

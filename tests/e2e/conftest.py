@@ -15,7 +15,7 @@ from typing import Protocol
 import psutil
 import pytest
 
-from rackstream.dev.localnet.anvil import rpc
+from rackstream.simulate.localnet.anvil import rpc
 from tests.e2e.installations import wheel  # noqa: F401
 from tests.support.deployments.fixtures import income_cluster, record, records, terminal  # noqa: F401
 
@@ -24,9 +24,9 @@ ROOT = Path(__file__).resolve().parents[2]
 # Forked services have the command line of the fork server, and a name of their own.
 _MODULES = {
     "reporter": "rackstream.oracle",
-    "agent": "rackstream.agent",
-    "gateway": "rackstream.gateway",
-    "upstream": "rackstream.ngram",
+    "agent": "rackstream.oracle.agent",
+    "gateway": "rackstream.sell.gateway",
+    "upstream": "rackstream.sell.ngram",
 }
 
 
@@ -64,7 +64,7 @@ class Command:
         for child in psutil.Process(self.process.pid).children(recursive=True):
             try:
                 command = child.cmdline()
-                if "rackstream.dev.localnet.fork_server" in command:
+                if "rackstream.simulate.localnet.fork_server" in command:
                     command = [_MODULES.get(child.name().partition("-")[0], "")]
                 if any(Path(part).name == word for part in command):
                     found.append((child.create_time(), child.pid))

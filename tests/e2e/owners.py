@@ -9,10 +9,10 @@ from playwright.async_api import async_playwright, expect
 from rackstream.chain import deployments, roles
 from rackstream.chain.client import ChainClient
 from rackstream.chain.platform import Platform
-from rackstream.dev.localnet import dev_accounts
-from rackstream.dev.localnet.anvil import rpc
 from rackstream.domain.signing.codec import to_hex
-from rackstream.types import LOCAL_CHAIN_ID
+from rackstream.domain.types import LOCAL_CHAIN_ID
+from rackstream.simulate.localnet import dev_accounts
+from rackstream.simulate.localnet.anvil import rpc
 from tests.browser.conftest import AGREES, DESKTOP, chromium_path
 from tests.browser.first_screen import check_first_screen
 from tests.browser.test_pages import check_looks

@@ -11,10 +11,10 @@ from random import Random
 import pytest
 
 import rackstream
-from rackstream.errors import InvalidInput
-from rackstream.features.shortcuts.financing import Financing
-from rackstream.features.shortcuts.role_play import StandIn
-from rackstream.keys import WELL_KNOWN_ACCOUNTS
+from rackstream.base.keys import WELL_KNOWN_ACCOUNTS
+from rackstream.domain.errors import InvalidInput
+from rackstream.library.shortcuts.financing import Financing
+from rackstream.library.shortcuts.role_play import StandIn
 from tests.e2e.test_deal import refusal
 from tests.e2e.test_simulate import run
 from tests.support.features.deal_files import EXAMPLES, write_80_percent_debt, write_deal

@@ -11,8 +11,8 @@ import pytest
 
 import rackstream
 from examples.one_year_later import DEALER, HOLDER, LENDER, live_a_year
-from rackstream.features.sales.messages import rough_count
-from rackstream.formatting import CENT, dollars
+from rackstream.domain.formatting import CENT, dollars
+from rackstream.sell.sales.messages import rough_count
 from tests.support.features.aged_visitor import Visitor
 from tests.support.website.pages import dollars_after, tips_of
 

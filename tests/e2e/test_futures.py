@@ -16,8 +16,8 @@ import pandas as pd
 import pytest
 
 import rackstream
-from rackstream.errors import Conflict, NotFound
-from rackstream.library.guards import branch_lock
+from rackstream.domain.errors import Conflict, NotFound
+from rackstream.library.running.guards import branch_lock
 from tests.compatibility.stored import get
 from tests.e2e.test_deal import (
     ALICE,

@@ -10,7 +10,7 @@ from random import Random
 import pytest
 
 import rackstream
-from rackstream.features.income import advance_payments
+from rackstream.own.income import advance_payments
 from tests.e2e.test_simulate import run
 from tests.support.features.deal_files import write_deal
 

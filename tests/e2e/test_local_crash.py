@@ -10,7 +10,7 @@ import psutil
 import pytest
 
 import rackstream
-from rackstream.dev.local_platform import host
+from rackstream.simulate.local import host
 from tests.support.servers.forked_local import start_host_normally
 
 WORK = """

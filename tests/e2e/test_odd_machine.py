@@ -25,7 +25,7 @@ NAME = 'Zoë\'s "GPU" Projects, $5 & 100% ' + "long" * 20
 # A machine's own PostgreSQL would lie in a plain path.
 WITH_THE_WHEELS_POSTGRES = """
 from rackstream.__main__ import main
-from rackstream.store import postgres_programs
+from rackstream.base.store import postgres_programs
 postgres_programs.find_programs = lambda *_, **__: None
 raise SystemExit(main())
 """

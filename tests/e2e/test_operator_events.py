@@ -11,7 +11,7 @@ import pytest
 
 import rackstream
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
-from rackstream.hosting import keystores, successors
+from rackstream.host.machine import keystores, successors
 from tests.support.cli.hosting import run
 from tests.support.operator_site import (
     HOLDER,

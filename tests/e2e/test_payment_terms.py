@@ -5,7 +5,7 @@ from datetime import timedelta
 import pytest
 
 import rackstream
-from rackstream.errors import Conflict
+from rackstream.domain.errors import Conflict
 
 USD = 10**6
 MONTH = 9_072

@@ -6,7 +6,7 @@ import httpx
 import pytest
 
 import rackstream
-from rackstream.errors import Oversized
+from rackstream.domain.errors import Oversized
 from tests.support.website.pages import text_of, tips_of
 
 HOLDER = "TEST::1"

@@ -15,7 +15,7 @@ import pytest
 from pyxirr import xirr
 
 import rackstream
-from rackstream.formatting import cents, dollars, yearly
+from rackstream.domain.formatting import cents, dollars, yearly
 from tests.support.features.aged import (
     ALICE,
     ASK,

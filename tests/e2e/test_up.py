@@ -21,11 +21,11 @@ from rackstream.chain import deployments
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import ClusterShare, MetricsOracle, Waterfall
 from rackstream.chain.views import IncomeKind, MeterReading
-from rackstream.dev.localnet import dev_accounts
-from rackstream.dev.localnet.cluster_setup import MODEL
-from rackstream.dev.localnet.customers.leases import bill_usd6
+from rackstream.domain.types import LOCAL_CHAIN_ID, ClusterId
 from rackstream.kit.processes import is_answering
-from rackstream.types import LOCAL_CHAIN_ID, ClusterId
+from rackstream.simulate.localnet import dev_accounts
+from rackstream.simulate.localnet.cluster_setup import MODEL
+from rackstream.simulate.localnet.customers.leases import bill_usd6
 from tests.e2e.conftest import Command, stop_and_list_survivors
 from tests.e2e.owners import vote_and_enforce
 from tests.e2e.visitor import invest_ask_and_claim
@@ -172,7 +172,10 @@ def test_up__killed_interrupted_and_started_again__serves_recovers_and_continues
     up.wait_until("the reporter again", lambda: "reporter-1 is running again" in up.text())
     os.kill(up.pids("anvil")[0], signal.SIGKILL)
     up.wait_until("anvil again", lambda: up.text().count("anvil is running again") == 2)
-    for name, module in (("gateway", "rackstream.gateway"), ("upstream", "rackstream.ngram")):
+    for name, module in (
+        ("gateway", "rackstream.sell.gateway"),
+        ("upstream", "rackstream.sell.ngram"),
+    ):
         os.kill(up.pids(module)[0], signal.SIGKILL)
         up.wait_until(f"{name} again", partial(_has_printed, up, f"{name} is running again"))
     urls = [*reporters, gateway]

@@ -17,8 +17,8 @@ import pytest
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_end, epoch_start
 from rackstream.domain.telemetry.figures import MJ_PER_WH
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
+from rackstream.domain.types import BPS, CLOSE_SECONDS, LOCAL_CHAIN_ID, STILL_IN_SERVICE_MS
 from rackstream.kit.processes import service_environment
-from rackstream.types import BPS, CLOSE_SECONDS, LOCAL_CHAIN_ID, STILL_IN_SERVICE_MS
 from tests.gpu.nvml_log import logging_gpu
 from tests.support.contracts.scenario import SHARE
 from tests.support.deployments.chain_state import make_chain_state

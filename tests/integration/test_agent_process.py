@@ -22,10 +22,10 @@ import pytest
 from rackstream.domain.signing.codec import parse_address
 from rackstream.domain.signing.eip712 import agent_domain
 from rackstream.domain.telemetry.samples import Sample, parse_batch
-from rackstream.recordings.files import load_trace
-from rackstream.recordings.replay import PowerModel, Replay
-from rackstream.recordings.synthetic import self_made_rows
-from rackstream.types import EnergySource
+from rackstream.domain.types import EnergySource
+from rackstream.oracle.recordings.files import load_trace
+from rackstream.oracle.recordings.replay import PowerModel, Replay
+from rackstream.oracle.recordings.synthetic import self_made_rows
 from tests.support.servers.ports import standing_ports
 
 ROOT = Path(__file__).parents[2]
@@ -116,7 +116,7 @@ def start_agent(
             if not name.startswith("RACKSTREAM_") and "proxy" not in name.lower()
         }
         process = subprocess.Popen(
-            [sys.executable, "-m", "rackstream.agent"],
+            [sys.executable, "-m", "rackstream.oracle.agent"],
             cwd=ROOT,
             env=environment | {f"RACKSTREAM_AGENT_{k}": v for k, v in given.items()},
             stderr=log,

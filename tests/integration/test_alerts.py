@@ -10,7 +10,7 @@ from tests.support.required import require
 
 def check(test, tmp_path):
     require(shutil.which("promtool"), "promtool is not on PATH")
-    rules = files("rackstream.oracle") / "monitoring" / "alerts.yaml"
+    rules = files("rackstream.oracle.server") / "monitoring" / "alerts.yaml"
     file = tmp_path / "test.yaml"
     file.write_text(json.dumps({"rule_files": [str(rules)], "tests": [test]}))
 
@@ -25,7 +25,7 @@ def test_cluster_silent__one_of_two_clusters_loses_its_uptime__names_only_that_o
         "exp_labels": {"cluster": "2", "severity": "ticket"},
         "exp_annotations": {
             "summary": "Cluster 2 had no uptime in its last reported hour",
-            "runbook": "api/rackstream/oracle/README.md#rackstreamclustersilent",
+            "runbook": "api/rackstream/oracle/server/README.md#rackstreamclustersilent",
         },
     }
     test = {
@@ -51,7 +51,7 @@ def test_agents_silent__hourly_summaries__fires_only_once_they_stop(tmp_path):
         "exp_labels": {"job": "reporter", "severity": "page"},
         "exp_annotations": {
             "summary": "No agent sends samples to any reporter",
-            "runbook": "api/rackstream/oracle/README.md#rackstreamagentssilent",
+            "runbook": "api/rackstream/oracle/server/README.md#rackstreamagentssilent",
         },
     }
     samples_by_minute = "0+0x59 480+0x59 960+0x60 1440+0x120"

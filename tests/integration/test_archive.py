@@ -16,17 +16,17 @@ import psycopg
 import pytest
 import pytest_asyncio
 
-from rackstream.archive.files import open_archive, shard_name
-from rackstream.audit.checks.finding import Outcome
-from rackstream.audit.checks.sample_source import SampleSource
-from rackstream.audit.system_audit import SystemAudit
 from rackstream.chain import deployments
 from rackstream.chain.platform import Platform
+from rackstream.domain.errors import ArchiveUnavailable
+from rackstream.domain.formatting import utc
 from rackstream.domain.signing.codec import address_bytes
 from rackstream.domain.telemetry.epochs import epoch_start
-from rackstream.errors import ArchiveUnavailable
-from rackstream.formatting import utc
-from rackstream.types import LOCAL_CHAIN_ID
+from rackstream.domain.types import LOCAL_CHAIN_ID
+from rackstream.oracle.archive.files import open_archive, shard_name
+from rackstream.oracle.audit.checks.finding import Outcome
+from rackstream.oracle.audit.checks.sample_source import SampleSource
+from rackstream.oracle.audit.system_audit import SystemAudit
 from tests.support.measuring.reporting import AGENTS, CLUSTER, FIRST_EPOCH, GPU_SETS, opened
 from tests.support.servers.engines import KEYS, S3Server, dask_cluster
 
@@ -154,7 +154,7 @@ async def test_write__without_keys__is_refused(s3):
 
 
 async def test_audit__dask_worker_killed_with_a_task__agrees(network, deployment, s3, dask):
-    from rackstream.audit.dask_executor import DaskExecutor
+    from rackstream.oracle.audit.dask_executor import DaskExecutor
 
     address, processes = dask
     with await asyncio.to_thread(DaskExecutor, address) as workers:
@@ -180,7 +180,7 @@ async def test_command__sample_of_shards_on_dask__says_what_it_left_out(
     deployments.save(tmp_path, deployment)
     options = ["--archive", s3.url, "--dask", dask[0], "--shards", "1", "--json"]
     environment = network.reporters[1].environment | {"RACKSTREAM_DEPLOYMENTS_DIR": str(tmp_path)}
-    command = [sys.executable, "-m", "rackstream.audit", *options]
+    command = [sys.executable, "-m", "rackstream.oracle.audit", *options]
     done = await asyncio.to_thread(subprocess.run, command, env=environment, capture_output=True)
     assert done.returncode == 0, done.stderr
     outcomes = {

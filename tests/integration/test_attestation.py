@@ -16,26 +16,26 @@ import httpx
 import pytest
 import pytest_asyncio
 
-from rackstream.audit.checks.finding import Outcome, Section
-from rackstream.audit.checks.sample_source import SampleSource
-from rackstream.audit.system_audit import SystemAudit
 from rackstream.chain.contracts import Contract
 from rackstream.chain.deployments import load
 from rackstream.chain.platform import Platform
-from rackstream.dev.localnet import dev_accounts
-from rackstream.dev.localnet.setup.other_clusters import synthetic_gpus
 from rackstream.domain.attestation.admission import NO_REPORT
 from rackstream.domain.attestation.promise import split_name
 from rackstream.domain.attestation.proofs import parse_proof
+from rackstream.domain.errors import Conflict, NotFound
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_end, epoch_start, epoch_window_ms
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
 from rackstream.domain.telemetry.samples import Sample
 from rackstream.domain.telemetry.xids import RESET_NEEDED
-from rackstream.errors import Conflict, NotFound
-from rackstream.features.clusters import held_chips
-from rackstream.features.reporters.plans.disputes import refute_by_energy
+from rackstream.domain.types import CLOSE_SECONDS, LOCAL_CHAIN_ID, STILL_IN_SERVICE_MS
 from rackstream.kit.processes import service_environment
-from rackstream.types import CLOSE_SECONDS, LOCAL_CHAIN_ID, STILL_IN_SERVICE_MS
+from rackstream.oracle.audit.checks.finding import Outcome, Section
+from rackstream.oracle.audit.checks.sample_source import SampleSource
+from rackstream.oracle.audit.system_audit import SystemAudit
+from rackstream.oracle.reporters.plans.disputes import refute_by_energy
+from rackstream.own.clusters import held_chips
+from rackstream.simulate.localnet import dev_accounts
+from rackstream.simulate.localnet.setup.other_clusters import synthetic_gpus
 from tests.integration.test_audit import deployment_of
 from tests.integration.test_keeper import KEEPERS, Keepers
 from tests.support.contracts import raising

@@ -13,17 +13,17 @@ import psycopg
 import pytest
 import pytest_asyncio
 
-from rackstream.audit.checks.finding import Outcome, Section
-from rackstream.audit.checks.sample_source import SampleSource
-from rackstream.audit.system_audit import AuditResult, SystemAudit
+from rackstream.base.store.embedded import EmbeddedPostgres
 from rackstream.chain import deployments
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.platform import Platform
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.telemetry.packed_batches import json_lines
 from rackstream.domain.telemetry.samples import parse_batch
-from rackstream.store.embedded import EmbeddedPostgres
-from rackstream.types import LOCAL_CHAIN_ID
+from rackstream.domain.types import LOCAL_CHAIN_ID
+from rackstream.oracle.audit.checks.finding import Outcome, Section
+from rackstream.oracle.audit.checks.sample_source import SampleSource
+from rackstream.oracle.audit.system_audit import AuditResult, SystemAudit
 from tests.support.measuring.reporting import (
     CLUSTER,
     FIRST_EPOCH,

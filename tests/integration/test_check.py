@@ -14,11 +14,15 @@ import pytest
 import pytest_asyncio
 from sqlalchemy import text
 
+from rackstream.base.settings import ClockKind, OracleSettings
+from rackstream.base.store.database import HEAD, Database, DatabaseIdentity, migrate
+from rackstream.base.store.embedded import EmbeddedPostgres
+from rackstream.base.store.gpu_sets import GpuSetStore
+from rackstream.base.store.samples.commits import CommitStore, key_of
+from rackstream.base.store.transactions import StoredTransaction, TransactionState, TransactionStore
 from rackstream.chain import deployments
 from rackstream.chain.contracts import ClusterRegistry, MetricsOracle
 from rackstream.chain.deployments import Deployment, PendingRecord
-from rackstream.dev.localnet import dev_accounts
-from rackstream.dev.localnet.anvil import rpc
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.eip712 import oracle_domain
 from rackstream.domain.signing.hashing import keccak256
@@ -26,18 +30,14 @@ from rackstream.domain.signing.signatures import Signer
 from rackstream.domain.telemetry.gpu_table import GpuTable
 from rackstream.domain.telemetry.packed_batches import PackedBatch
 from rackstream.domain.telemetry.rules import RULES, RuleSchedule, schedule_of
-from rackstream.oracle.onchain.planned_gas import planned_day
-from rackstream.oracle.preflight import Setup, examine
-from rackstream.service.preflight.findings import Finding, Verdict
-from rackstream.service.transactions.remote_signer import RemoteSigner
-from rackstream.service.transactions.signers import LocalSigner
-from rackstream.settings import ClockKind, OracleSettings
-from rackstream.store.database import HEAD, Database, DatabaseIdentity, migrate
-from rackstream.store.embedded import EmbeddedPostgres
-from rackstream.store.gpu_sets import GpuSetStore
-from rackstream.store.samples.commits import CommitStore, key_of
-from rackstream.store.transactions import StoredTransaction, TransactionState, TransactionStore
-from rackstream.types import LOCAL_CHAIN_ID, Address, Digest, Epoch
+from rackstream.domain.types import LOCAL_CHAIN_ID, Address, Digest, Epoch
+from rackstream.kit.service.preflight.findings import Finding, Verdict
+from rackstream.kit.service.transactions.remote_signer import RemoteSigner
+from rackstream.kit.service.transactions.signers import LocalSigner
+from rackstream.oracle.server.onchain.planned_gas import planned_day
+from rackstream.oracle.server.preflight import Setup, examine
+from rackstream.simulate.localnet import dev_accounts
+from rackstream.simulate.localnet.anvil import rpc
 from tests.support.chain.own_node import Node
 from tests.support.measuring.reporting import (
     AGENTS,
@@ -220,7 +220,7 @@ async def test_signing__another_version__is_a_problem_that_names_both_versions(
     def newer(chain_id: int, oracle: Address) -> object:
         return replace(own(chain_id, oracle), version="2")
 
-    monkeypatch.setattr("rackstream.oracle.preflight.oracle_domain", newer)
+    monkeypatch.setattr("rackstream.oracle.server.preflight.oracle_domain", newer)
     words = await finding_text(check_setup, BAD, "signing")
     assert "MetricsOracle 1" in words
     assert "MetricsOracle 2" in words

@@ -13,14 +13,10 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
-from rackstream.audit.checks.finding import AuditFinding, Outcome
-from rackstream.audit.checks.reports import ReportCheck
-from rackstream.audit.checks.sample_source import SampleSource
-from rackstream.audit.checks.shards import ShardOptions
+from rackstream.base.store.embedded import EmbeddedPostgres
 from rackstream.chain import deployments
 from rackstream.chain.platform import Platform
-from rackstream.dev.localnet import dev_accounts
-from rackstream.dev.localnet.anvil import rpc
+from rackstream.domain.errors import ContractReverted
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.eip712 import oracle_domain
 from rackstream.domain.telemetry.epochs import epoch_end, epoch_window_ms
@@ -28,13 +24,17 @@ from rackstream.domain.telemetry.figures import ClusterFigures, epoch_figures
 from rackstream.domain.telemetry.reports import ClusterReport, Report
 from rackstream.domain.telemetry.rules import schedule_of
 from rackstream.domain.telemetry.samples import SampleSet
-from rackstream.errors import ContractReverted
-from rackstream.features.reporters import verification
-from rackstream.features.reporters.plans import disputes
-from rackstream.features.reporters.reader import DisputeState
-from rackstream.features.reporters.verification import Check
-from rackstream.store.embedded import EmbeddedPostgres
-from rackstream.types import LOCAL_CHAIN_ID, ROUND_SECONDS, Epoch
+from rackstream.domain.types import LOCAL_CHAIN_ID, ROUND_SECONDS, Epoch
+from rackstream.oracle.audit.checks.finding import AuditFinding, Outcome
+from rackstream.oracle.audit.checks.reports import ReportCheck
+from rackstream.oracle.audit.checks.sample_source import SampleSource
+from rackstream.oracle.audit.checks.shards import ShardOptions
+from rackstream.oracle.reporters import verification
+from rackstream.oracle.reporters.plans import disputes
+from rackstream.oracle.reporters.reader import DisputeState
+from rackstream.oracle.reporters.verification import Check
+from rackstream.simulate.localnet import dev_accounts
+from rackstream.simulate.localnet.anvil import rpc
 from tests.support.chain.ape_chain import connected
 from tests.support.contracts.system import instance
 from tests.support.features.disputes import PlanRunner, Subject

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from rackstream.domain.telemetry.epochs import epoch_end
-from rackstream.oracle.samples.manifests import LOST_AFTER_SECONDS
-from rackstream.types import CLOSE_SECONDS, Epoch
+from rackstream.domain.types import CLOSE_SECONDS, Epoch
+from rackstream.oracle.server.samples.manifests import LOST_AFTER_SECONDS
 from tests.support.measuring.reporting import CLUSTER, FIRST_EPOCH, GPU_SETS, opened
 
 MISSED_HOURS = 30

@@ -17,15 +17,15 @@ import psycopg
 import pytest
 from sqlalchemy import make_url
 
-from rackstream.errors import ConfigurationError
-from rackstream.store import postgres_programs
-from rackstream.store.embedded import EmbeddedPostgres
+from rackstream.base.store import postgres_programs
+from rackstream.base.store.embedded import EmbeddedPostgres
+from rackstream.domain.errors import ConfigurationError
 from tests.support.operating.logout import remove_ipc_of
 from tests.support.operating.ordinary_user import IS_ROOT, link_or_copy
 
 START_SCRIPT = """
 import pathlib, sys
-from rackstream.store.embedded import EmbeddedPostgres
+from rackstream.base.store.embedded import EmbeddedPostgres
 EmbeddedPostgres(pathlib.Path(sys.argv[1])).start()
 """
 

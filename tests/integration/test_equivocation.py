@@ -10,12 +10,12 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
+from rackstream.base.store.embedded import EmbeddedPostgres
 from rackstream.chain import deployments
-from rackstream.dev.localnet import dev_accounts
 from rackstream.domain.telemetry.epochs import epoch_end
-from rackstream.features.reporters.plans import disputes
-from rackstream.store.embedded import EmbeddedPostgres
-from rackstream.types import LOCAL_CHAIN_ID, ROUND_SECONDS
+from rackstream.domain.types import LOCAL_CHAIN_ID, ROUND_SECONDS
+from rackstream.oracle.reporters.plans import disputes
+from rackstream.simulate.localnet import dev_accounts
 from tests.support.chain.ape_chain import connected
 from tests.support.contracts.system import instance
 from tests.support.features.disputes import PlanRunner

@@ -13,7 +13,7 @@ from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import ContractRecord
 from rackstream.chain.node import LOGS_METHOD
 from rackstream.chain.scanning import event_cache, event_tables, rescans
-from rackstream.errors import ChainRateLimited, ChainUnavailable, NodeRefused
+from rackstream.domain.errors import ChainRateLimited, ChainUnavailable, NodeRefused
 from tests.support.chain.lagging import misnumbering
 from tests.support.chain.own_node import Node
 

@@ -15,16 +15,16 @@ from contextlib import ExitStack
 import pytest
 import pytest_asyncio
 
-from rackstream.dev.localnet import dev_accounts
-from rackstream.dev.localnet.anvil import rpc
+from rackstream.base.store.embedded import EmbeddedPostgres
 from rackstream.domain.signing.codec import parse_digest, to_hex
 from rackstream.domain.signing.merkle import verify_proof
 from rackstream.domain.telemetry.epochs import epoch_end, epoch_start
 from rackstream.domain.telemetry.samples import Sample, sample_leaf
-from rackstream.store.embedded import EmbeddedPostgres
-from rackstream.types import CLOSE_SECONDS, ROUND_SECONDS, Epoch
-from rackstream.web.machine.node_states import NodeStateReader
-from rackstream.web.operator_page import node_tasks
+from rackstream.domain.types import CLOSE_SECONDS, ROUND_SECONDS, Epoch
+from rackstream.host.web.machine.node_states import NodeStateReader
+from rackstream.host.web.operator_page import node_tasks
+from rackstream.simulate.localnet import dev_accounts
+from rackstream.simulate.localnet.anvil import rpc
 from tests.support.measuring.reporting import (
     AGENTS,
     BUSY_BPS,

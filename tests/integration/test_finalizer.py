@@ -8,9 +8,9 @@ from functools import partial
 import pytest
 import pytest_asyncio
 
+from rackstream.base.store.embedded import EmbeddedPostgres
 from rackstream.domain.signing.codec import to_hex
-from rackstream.store.embedded import EmbeddedPostgres
-from rackstream.types import ROUND_SECONDS, Epoch
+from rackstream.domain.types import ROUND_SECONDS, Epoch
 from tests.support.measuring.reporting import (
     CLUSTER,
     SECOND_CLUSTER,

@@ -5,8 +5,8 @@ import asyncio
 import pytest
 from ape import chain
 
-from rackstream.features.clusters.deal.forecast import Forecast
-from rackstream.formatting import utc
+from rackstream.domain.formatting import utc
+from rackstream.own.clusters.deal.forecast import Forecast
 from tests.support.contracts import raising
 from tests.support.contracts.oracle import Figures, ReporterGroup, let_name_reporters, reporter_keys
 from tests.support.contracts.raising import DAY

@@ -13,13 +13,13 @@ from rackstream.chain import deployments
 from rackstream.chain.abi import encode
 from rackstream.chain.block_time import SETTLED
 from rackstream.chain.contracts import ClusterRegistry, ClusterShare, Waterfall, X402Settler
-from rackstream.dev.localnet import dev_accounts
-from rackstream.dev.localnet.anvil import rpc
-from rackstream.dev.localnet.dev_accounts import Account
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.hashing import keccak256
+from rackstream.domain.types import LOCAL_CHAIN_ID
 from rackstream.kit.processes import service_environment
-from rackstream.types import LOCAL_CHAIN_ID
+from rackstream.simulate.localnet import dev_accounts
+from rackstream.simulate.localnet.anvil import rpc
+from rackstream.simulate.localnet.dev_accounts import Account
 from tests.support.gateway.selling import unmined
 from tests.support.measuring.reporting import (
     CLUSTER,
@@ -65,7 +65,7 @@ class Keepers:
         log = self.network.folder / f"{account.name}.log"
         log.unlink(missing_ok=True)
         keeper = ReporterProcess(account, port, environment, log)
-        keeper._program = keeper._of("rackstream.keeper")
+        keeper._program = keeper._of("rackstream.host.keeper")
         keeper._program.launch()
         self.running.append(keeper)
         rpc(self.network.anvil.port, "anvil_setBalance", account.address, hex(10**18))

@@ -17,8 +17,8 @@ import pytest_asyncio
 from rackstream.chain.contracts import ClusterRegistry, Waterfall
 from rackstream.domain.telemetry.epochs import epoch_end, epoch_window_ms
 from rackstream.domain.telemetry.rules import RULES
+from rackstream.domain.types import LOCAL_CHAIN_ID
 from rackstream.kit.processes import service_environment
-from rackstream.types import LOCAL_CHAIN_ID
 from tests.integration.test_keeper import KEEPERS, Keepers
 from tests.support.features.gpu_leases import NOAH, public_key
 from tests.support.measuring.leasing import FUNDS, ISSUER, LESSEE, PRICE, Leasing, transact

@@ -13,12 +13,12 @@ import pytest
 from rackstream.chain.client import ChainClient
 from rackstream.chain.node import NodeUnreachable
 from rackstream.chain.providers import RETRY_PAUSES
-from rackstream.dev.localnet import dev_accounts
-from rackstream.dev.localnet.anvil import Anvil, RpcRefused, rpc
-from rackstream.dev.localnet.journaled_anvil import JournaledAnvil
-from rackstream.dev.localnet.local_chain import LocalChain
+from rackstream.domain.types import LOCAL_CHAIN_ID, Address
 from rackstream.kit.processes import ProcessFailure, Supervisor
-from rackstream.types import LOCAL_CHAIN_ID, Address
+from rackstream.simulate.localnet import dev_accounts
+from rackstream.simulate.localnet.anvil import Anvil, RpcRefused, rpc
+from rackstream.simulate.localnet.journaled_anvil import JournaledAnvil
+from rackstream.simulate.localnet.local_chain import LocalChain
 from tests.support.servers.ports import standing_ports
 
 GENESIS = 1_700_000_000

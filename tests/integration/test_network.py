@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from rackstream.dev.localnet import dev_accounts
-from rackstream.store.embedded import EmbeddedPostgres
+from rackstream.base.store.embedded import EmbeddedPostgres
+from rackstream.simulate.localnet import dev_accounts
 from tests.support.measuring.reporting import (
     FIRST_EPOCH,
     SECOND_CLUSTER,

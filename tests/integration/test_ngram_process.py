@@ -242,7 +242,7 @@ def test_process__sigterm__exits_with_0(tmp_path):
 def test_process__invalid_setting__exits_and_names_it(tmp_path):
     def start(**settings: str) -> subprocess.CompletedProcess[str]:
         environment = {f"RACKSTREAM_NGRAM_{name}": value for name, value in settings.items()}
-        return run_forked("rackstream.ngram", env=os.environ | environment)
+        return run_forked("rackstream.sell.ngram", env=os.environ | environment)
 
     refused = start(PORT="70000")
     assert refused.returncode == 2

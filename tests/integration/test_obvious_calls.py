@@ -27,17 +27,17 @@ from rich.console import Console
 
 import rackstream
 from rackstream import library
+from rackstream.base.schemas import Row
 from rackstream.cli.root import rackstream as root
 from rackstream.console.investor_verbs import InvestorConsole
 from rackstream.console.one_line_errors import VerbFailed
 from rackstream.console.results import result_of
-from rackstream.errors import InvalidInput
+from rackstream.domain.errors import InvalidInput
 from rackstream.kit.cli.nouns import Verb
 from rackstream.kit.cli.options import CLUSTER_ID
-from rackstream.library.prepaying import ListedPrepayment
-from rackstream.library.reading import ListedHolder, ReadingVerbs
 from rackstream.library.underwriting.outlooks import SensitivityRow
-from rackstream.schemas import Row
+from rackstream.library.verbs.prepaying import ListedPrepayment
+from rackstream.library.verbs.reading import ListedHolder, ReadingVerbs
 from tests.compatibility.stored import Stored
 from tests.support.cli.command_tree import verbs
 from tests.support.cli.odd_values import odd_calls, usual_arguments
@@ -262,7 +262,7 @@ def test_results__every_list_of_models__is_declared_as_rows():
 def result_classes():
     """Every model that the library or the backtest defines, and the rows of their lists."""
     modules = [*pkgutil.walk_packages(library.__path__, "rackstream.library.")]
-    names = [module.name for module in modules] + ["rackstream.backtesting.result"]
+    names = [module.name for module in modules] + ["rackstream.simulate.backtesting.result"]
     return {SensitivityRow, ListedHolder, ListedPrepayment} | {
         kind
         for name in names

@@ -18,8 +18,8 @@ from schemathesis.core.result import Ok
 from schemathesis.schemas import APIOperation
 from schemathesis.specs.openapi.checks import negative_data_rejection, positive_data_acceptance
 
-from rackstream.dev.localnet import dev_accounts
-from rackstream.store.embedded import EmbeddedPostgres
+from rackstream.base.store.embedded import EmbeddedPostgres
+from rackstream.simulate.localnet import dev_accounts
 from tests.support.measuring.reporting import FIRST_EPOCH, ChainState, ReporterNetwork, opened
 from tests.support.search import searched
 from tests.support.website.openapi import schema_of

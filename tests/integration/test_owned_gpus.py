@@ -13,8 +13,8 @@ from click.testing import CliRunner
 
 import rackstream
 from rackstream.cli.root import rackstream as command
-from rackstream.features.offerings.owned import OutsiderSubscribed
-from rackstream.features.shortcuts import hours
+from rackstream.finance.offerings.owned import OutsiderSubscribed
+from rackstream.library.shortcuts import hours
 from tests.support.cli.hosting import edit
 
 GUIDE = Path(__file__).parents[2] / "docs/guides/owner.md"

@@ -13,6 +13,7 @@ import httpx
 import pytest
 from eth_account import Account
 
+from rackstream.base.programs import PROGRAMS
 from rackstream.chain import roles
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import new
@@ -20,37 +21,37 @@ from rackstream.chain.platform import Platform
 from rackstream.chain.sending.plans import send_plan
 from rackstream.chain.signer import KeySigner
 from rackstream.chain.views import ClusterStatus
-from rackstream.dev.localnet.cluster_setup import spec_of
 from rackstream.domain.signing.eip712 import agent_domain, reporter_registry_domain
 from rackstream.domain.signing.signatures import Signer
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
 from rackstream.domain.telemetry.reports import possession_message
 from rackstream.domain.telemetry.samples import Sample, SampleBatch, sign_batch
-from rackstream.features.auctions import plans as auctions
-from rackstream.features.auctions.reader import read_sale
-from rackstream.features.clusters import plans as clusters
-from rackstream.features.clusters.cluster_file import ClusterFile
-from rackstream.features.clusters.offering_terms import (
+from rackstream.domain.types import STILL_IN_SERVICE_MS, EnergySource
+from rackstream.finance.auctions import plans as auctions
+from rackstream.finance.auctions.reader import read_sale
+from rackstream.finance.loans.plans import borrowing, calls, consents, lending
+from rackstream.finance.offerings import creation
+from rackstream.finance.offerings import plans as offerings
+from rackstream.finance.offerings.contract import Offering
+from rackstream.finance.votes import plans as votes
+from rackstream.finance.votes.reader import read_votes
+from rackstream.host.machine.keystores import write_private
+from rackstream.kit.processes import service_environment
+from rackstream.oracle.reporters.plans import reporters
+from rackstream.own.clusters import plans as clusters
+from rackstream.own.clusters.cluster_file import ClusterFile
+from rackstream.own.clusters.offering_terms import (
     CharterTerms,
     LoanLimits,
     OfferingPlan,
     SaleTerms,
 )
-from rackstream.features.loans.plans import borrowing, calls, consents, lending
-from rackstream.features.offerings import creation
-from rackstream.features.offerings import plans as offerings
-from rackstream.features.offerings.contract import Offering
-from rackstream.features.platform import rollout
-from rackstream.features.platform.plans import mint
-from rackstream.features.reporters.plans import reporters
-from rackstream.features.shares import plans as shares
-from rackstream.features.shares.contract import InvestorClass, investor_id_of
-from rackstream.features.shares.reader import new_attestation
-from rackstream.features.votes import plans as votes
-from rackstream.features.votes.reader import read_votes
-from rackstream.hosting.keystores import write_private
-from rackstream.kit.processes import service_environment
-from rackstream.types import STILL_IN_SERVICE_MS, EnergySource
+from rackstream.own.platform import rollout
+from rackstream.own.platform.plans import mint
+from rackstream.own.shares import plans as shares
+from rackstream.own.shares.contract import InvestorClass, investor_id_of
+from rackstream.own.shares.reader import new_attestation
+from rackstream.simulate.localnet.cluster_setup import spec_of
 from tests.support.chain.own_node import Node
 from tests.support.servers.forked import ForkedProgram
 from tests.support.servers.ports import standing_ports
@@ -97,7 +98,7 @@ class ReporterNetwork:
             RACKSTREAM_CLOCK="chain",
             **{f"RACKSTREAM_{service.upper()}_{key}": value for key, value in settings.items()},
         )
-        command = [sys.executable, "-m", f"rackstream.{service}"]
+        command = [sys.executable, "-m", PROGRAMS[service]]
         log = self.folder / f"{name}.log"
         self.programs.append(program := ForkedProgram(name, command, environment, log, bool))
         program.launch()

@@ -12,16 +12,16 @@ import pytest_asyncio
 from hypothesis import given
 from hypothesis import strategies as st
 
-from rackstream.dev.localnet import dev_accounts
+from rackstream.base.store.embedded import EmbeddedPostgres
 from rackstream.domain.signing.eip712 import oracle_domain
 from rackstream.domain.telemetry.epochs import epoch_end, epoch_start
 from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.domain.telemetry.reports import ClusterReport
 from rackstream.domain.telemetry.rules import NEW_SWITCH_OVERS
-from rackstream.oracle.peers.proposals import ClusterProposal, Proposal
-from rackstream.oracle.quorum.proposal_validator import REASONS
-from rackstream.store.embedded import EmbeddedPostgres
-from rackstream.types import LOCAL_CHAIN_ID, UINT32_MAX, ClusterId, Digest, Epoch
+from rackstream.domain.types import LOCAL_CHAIN_ID, UINT32_MAX, ClusterId, Digest, Epoch
+from rackstream.oracle.server.peers.proposals import ClusterProposal, Proposal
+from rackstream.oracle.server.quorum.proposal_validator import REASONS
+from rackstream.simulate.localnet import dev_accounts
 from tests.support.mangled import mangled_json
 from tests.support.measuring.reporting import (
     AGENTS,

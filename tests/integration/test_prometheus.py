@@ -12,13 +12,13 @@ import pytest
 from ape import chain
 
 import rackstream
-from rackstream.agent.sources.prometheus import PrometheusMeter
-from rackstream.backtesting import tokens
-from rackstream.errors import RackstreamError
-from rackstream.formatting import parse_utc
-from rackstream.hosting import config
-from rackstream.recordings.gpu_metrics import BUSY, ENERGY, ENGINE, POWER, XID
-from rackstream.recordings.prometheus import Prometheus
+from rackstream.domain.errors import RackstreamError
+from rackstream.domain.formatting import parse_utc
+from rackstream.host.machine import config
+from rackstream.oracle.agent.sources.prometheus import PrometheusMeter
+from rackstream.oracle.recordings.gpu_metrics import BUSY, ENERGY, ENGINE, POWER, XID
+from rackstream.oracle.recordings.prometheus import Prometheus
+from rackstream.simulate.backtesting import tokens
 from tests.support.cli.hosting import run
 from tests.support.measuring.prometheus import backfill, cluster_file, line, prometheus
 

@@ -12,8 +12,8 @@ import httpx
 import pytest
 import pytest_asyncio
 
+from rackstream.base.store.embedded import EmbeddedPostgres
 from rackstream.chain.views import ReportHeader
-from rackstream.dev.localnet import dev_accounts
 from rackstream.domain.signing.codec import parse_hex, to_hex
 from rackstream.domain.signing.eip712 import oracle_domain
 from rackstream.domain.signing.signatures import Signer, recover
@@ -21,9 +21,9 @@ from rackstream.domain.telemetry.epochs import epoch_end, epoch_start, epoch_win
 from rackstream.domain.telemetry.figures import epoch_figures
 from rackstream.domain.telemetry.reports import ClusterReport
 from rackstream.domain.telemetry.samples import SampleSet, SignedBatch
-from rackstream.oracle.peers.proposals import ClusterProposal, Proposal
-from rackstream.store.embedded import EmbeddedPostgres
-from rackstream.types import LOCAL_CHAIN_ID, ROUND_SECONDS, ClusterId, Digest, Epoch
+from rackstream.domain.types import LOCAL_CHAIN_ID, ROUND_SECONDS, ClusterId, Digest, Epoch
+from rackstream.oracle.server.peers.proposals import ClusterProposal, Proposal
+from rackstream.simulate.localnet import dev_accounts
 from tests.support.measuring.reporting import (
     AGENTS,
     CLUSTER,

@@ -9,20 +9,20 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
-from rackstream.audit.revenue_auditor import RevenueAuditor
+from rackstream.base.store.embedded import EmbeddedPostgres
 from rackstream.chain import deployments
 from rackstream.chain.abi import contract_abi
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.platform import Platform
-from rackstream.dev.localnet import dev_accounts
-from rackstream.dev.localnet.anvil import rpc
-from rackstream.dev.localnet.dev_accounts import Account
 from rackstream.domain.signing.codec import address_bytes, to_hex
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.domain.telemetry.epochs import epoch_end, epoch_start
-from rackstream.oracle.queries.revenue_audit import MAX_HOURS
-from rackstream.store.embedded import EmbeddedPostgres
-from rackstream.types import LOCAL_CHAIN_ID, Address, ClusterId
+from rackstream.domain.types import LOCAL_CHAIN_ID, Address, ClusterId
+from rackstream.oracle.audit.revenue_auditor import RevenueAuditor
+from rackstream.oracle.server.queries.revenue_audit import MAX_HOURS
+from rackstream.simulate.localnet import dev_accounts
+from rackstream.simulate.localnet.anvil import rpc
+from rackstream.simulate.localnet.dev_accounts import Account
 from tests.support.measuring.reporting import (
     AGENTS,
     CLUSTER,

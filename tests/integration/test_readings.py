@@ -22,12 +22,12 @@ from rackstream.chain.deployments import Deployment
 from rackstream.chain.followed_events import FollowedEvents
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
-from rackstream.errors import Busy, ChainTimeout, UnknownCluster
-from rackstream.features.clusters.reader import blocks
-from rackstream.features.clusters.reader.blocks import ChainReader
+from rackstream.domain.errors import Busy, ChainTimeout, UnknownCluster
+from rackstream.domain.types import Address, ClusterId
+from rackstream.host.web.app import create_app
 from rackstream.kit.caches import KeyedCache
-from rackstream.types import Address, ClusterId
-from rackstream.web.app import create_app
+from rackstream.own.clusters.reader import blocks
+from rackstream.own.clusters.reader.blocks import ChainReader
 from tests.support.chain.isolation import restored_chain
 from tests.support.clock import ManualClock
 from tests.support.contracts.scenario import SHARE, Scenario

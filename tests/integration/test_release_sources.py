@@ -19,7 +19,7 @@ NEWEST = contract_releases.newest_name()
 
 # One input and one output a line. Like an explorer's compiler, it cannot read files.
 COMPILE = """
-const solc = require('./api/rackstream/deployment/solc_package/solc.js');
+const solc = require('./api/rackstream/kit/deployment/solc_package/solc.js');
 require('node:readline').createInterface(process.stdin).on('line', (input) => {
   console.log(JSON.stringify([solc.version(), JSON.parse(solc.compile(input))]));
 });

@@ -12,11 +12,11 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
+from rackstream.base.store.embedded import EmbeddedPostgres
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.telemetry.epochs import epoch_end, epoch_start, epoch_window_ms
 from rackstream.domain.telemetry.samples import SampleSet
-from rackstream.store.embedded import EmbeddedPostgres
-from rackstream.types import ROUND_SECONDS, Epoch
+from rackstream.domain.types import ROUND_SECONDS, Epoch
 from tests.support.measuring.reporting import (
     CLUSTER,
     FIRST_EPOCH,

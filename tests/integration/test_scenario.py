@@ -9,13 +9,13 @@ import pytest
 from rich.console import Console
 
 from rackstream.__main__ import main
-from rackstream.dev.localnet.workspace import Workspace
-from rackstream.dev.scenario.life_chart import draw_outcome
-from rackstream.dev.scenario.plan import LifeEnding, LoanPlan, Outage, Refinancing, RentFrom
-from rackstream.dev.scenario.presets import PRESETS
-from rackstream.dev.scenario.run_scenario import live
-from rackstream.dev.scenario.summary import as_json, print_summary
-from rackstream.formatting import UNIT
+from rackstream.domain.formatting import UNIT
+from rackstream.simulate.localnet.workspace import Workspace
+from rackstream.simulate.scenario.life_chart import draw_outcome
+from rackstream.simulate.scenario.plan import LifeEnding, LoanPlan, Outage, Refinancing, RentFrom
+from rackstream.simulate.scenario.presets import PRESETS
+from rackstream.simulate.scenario.run_scenario import live
+from rackstream.simulate.scenario.summary import as_json, print_summary
 
 TROUBLED = replace(
     PRESETS["default"],

@@ -13,7 +13,7 @@ PATIENCE_SECONDS = 12
 
 SERVER = f"""
 import sys
-from rackstream.service.web.server import listen, serve
+from rackstream.kit.service.web.server import listen, serve
 
 async def app(scope, receive, send):
     if scope["type"] != "http":

@@ -7,8 +7,7 @@ import subprocess
 
 import pytest
 
-from rackstream.errors import ConfigurationError
-from rackstream.settings import (
+from rackstream.base.settings import (
     AdmissionsSettings,
     AgentSettings,
     AuditSettings,
@@ -22,6 +21,7 @@ from rackstream.settings import (
     WebSettings,
     load,
 )
+from rackstream.domain.errors import ConfigurationError
 from tests.support.servers.forked import run_forked
 
 SERVICES = {

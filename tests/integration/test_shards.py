@@ -14,11 +14,11 @@ import httpx
 import pytest
 import pytest_asyncio
 
+from rackstream.base.store.embedded import EmbeddedPostgres
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.telemetry.epochs import epoch_end, epoch_window_ms
 from rackstream.domain.telemetry.samples import sample_leaf
-from rackstream.store.embedded import EmbeddedPostgres
-from rackstream.types import CLOSE_SECONDS, Epoch
+from rackstream.domain.types import CLOSE_SECONDS, Epoch
 from tests.support.measuring.reporting import (
     AGENTS,
     CLUSTER,

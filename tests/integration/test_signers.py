@@ -14,12 +14,12 @@ from functools import partial
 import pytest
 import pytest_asyncio
 
-from rackstream.dev.localnet import dev_accounts
+from rackstream.base.store.embedded import EmbeddedPostgres
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.eip712 import reporter_registry_domain
 from rackstream.domain.telemetry.reports import possession_message
-from rackstream.store.embedded import EmbeddedPostgres
-from rackstream.types import LOCAL_CHAIN_ID, Address, Epoch
+from rackstream.domain.types import LOCAL_CHAIN_ID, Address, Epoch
+from rackstream.simulate.localnet import dev_accounts
 from tests.support.chain.own_node import Node
 from tests.support.measuring.reporting import (
     CLUSTER,

@@ -9,11 +9,11 @@ from contextlib import AsyncExitStack
 import pytest
 from sqlalchemy import text
 
-from rackstream.errors import StoreUnavailable
-from rackstream.store import database as database_module
-from rackstream.store.connection import Timeouts
-from rackstream.store.database import Database
-from rackstream.store.errors import DatabaseBusy
+from rackstream.base.store import database as database_module
+from rackstream.base.store.connection import Timeouts
+from rackstream.base.store.database import Database
+from rackstream.base.store.errors import DatabaseBusy
+from rackstream.domain.errors import StoreUnavailable
 from tests.support.servers.database_relay import DatabaseRelay
 
 # Each test shortens only the limit that it is about, so that a slow machine cannot trip the other.

@@ -11,10 +11,10 @@ from pathlib import Path
 
 import pytest
 
+from rackstream.base.store.embedded import EmbeddedPostgres
 from rackstream.chain import deployments
-from rackstream.dev.localnet import dev_accounts
-from rackstream.store.embedded import EmbeddedPostgres
-from rackstream.types import LOCAL_CHAIN_ID
+from rackstream.domain.types import LOCAL_CHAIN_ID
+from rackstream.simulate.localnet import dev_accounts
 from tests.support.measuring.reporting import ChainState, ReporterNetwork, ReporterProcess, opened
 from tests.support.servers.ports import standing_ports
 from tests.support.servers.relay import Forward, Message, Relay, honest

@@ -12,13 +12,13 @@ import httpx
 import pytest
 import pytest_asyncio
 
-from rackstream.dev.localnet import dev_accounts
+from rackstream.base.store.embedded import EmbeddedPostgres
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.telemetry.epochs import epoch_end, epoch_start
 from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.domain.telemetry.samples import Sample, SignedBatch
-from rackstream.store.embedded import EmbeddedPostgres
-from rackstream.types import MAX_BATCH_BYTES, ClusterId, Epoch
+from rackstream.domain.types import MAX_BATCH_BYTES, ClusterId, Epoch
+from rackstream.simulate.localnet import dev_accounts
 from tests.support.measuring.reporting import (
     AGENTS,
     CLUSTER,

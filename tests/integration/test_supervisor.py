@@ -16,8 +16,8 @@ from pathlib import Path
 import psutil
 import pytest
 
-from rackstream.concurrency import cancel
-from rackstream.hosting.watchdog import kill_when_frozen
+from rackstream.base.concurrency import cancel
+from rackstream.host.machine.watchdog import kill_when_frozen
 from rackstream.kit.processes import (
     MAX_DEATHS,
     PortTaken,
@@ -208,7 +208,7 @@ def test_run_stopped_by_signals__signal_as_it_ends__interrupts():
 
 
 def test_run_stopped_by_signals__cancellation_is_lost__cancels_again(monkeypatch):
-    monkeypatch.setattr("rackstream.concurrency._CLEANUP_SECONDS", 0.01)
+    monkeypatch.setattr("rackstream.base.concurrency._CLEANUP_SECONDS", 0.01)
 
     async def main():
         signal.raise_signal(signal.SIGINT)

@@ -10,11 +10,11 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
+from rackstream.base.store.embedded import EmbeddedPostgres
+from rackstream.domain.errors import InvalidInput, NotFound
 from rackstream.domain.telemetry.epochs import epoch_end
-from rackstream.errors import InvalidInput, NotFound
-from rackstream.features.reporters import verification
-from rackstream.features.reporters.verification import Check
-from rackstream.store.embedded import EmbeddedPostgres
+from rackstream.oracle.reporters import verification
+from rackstream.oracle.reporters.verification import Check
 from tests.support.chain.ape_chain import connected
 from tests.support.features.disputes import PlanRunner
 from tests.support.measuring.reporting import (

@@ -17,11 +17,11 @@ from openpyxl import load_workbook
 from rackstream.chain.batches import BatchingClient
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
-from rackstream.features.clusters.reader.blocks import ChainReader
-from rackstream.types import Address, ClusterId
-from rackstream.web import cluster_pages
-from rackstream.web.app import create_app
-from rackstream.web.machine import gpu_map
+from rackstream.domain.types import Address, ClusterId
+from rackstream.host.web import cluster_pages
+from rackstream.host.web.app import create_app
+from rackstream.host.web.machine import gpu_map
+from rackstream.own.clusters.reader.blocks import ChainReader
 from tests.support.chain.own_node import Node
 from tests.support.clock import ManualClock
 from tests.support.contracts.scenario import EPOCH_SECONDS, USD, Scenario

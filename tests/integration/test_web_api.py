@@ -10,8 +10,8 @@ from ape import chain, networks
 from ape.api import AccountAPI
 
 from rackstream.chain.batches import BatchingClient
-from rackstream.types import LOCAL_CHAIN_ID
-from rackstream.web.app import create_app
+from rackstream.domain.types import LOCAL_CHAIN_ID
+from rackstream.host.web.app import create_app
 from tests.support.chain.own_node import Node
 from tests.support.clock import ManualClock
 from tests.support.contracts.scenario import EPOCH_SECONDS, SHARE, USD, Scenario

@@ -15,7 +15,7 @@ from rackstream.chain.batches import BatchingClient
 from rackstream.chain.deployments import FINANCING
 from rackstream.chain.platform import Platform
 from rackstream.cli.explorer_files import read_creations
-from rackstream.web.app import create_app
+from rackstream.host.web.app import create_app
 from tests.support.clock import ManualClock
 from tests.support.contracts.borrowing import PRINCIPAL, BorrowingRaise, offer_and_borrow
 from tests.support.contracts.oracle import ReporterGroup, reporter_keys

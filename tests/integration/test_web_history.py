@@ -12,10 +12,10 @@ import pytest
 from ape import chain, networks
 from ape.api import AccountAPI
 
+from rackstream.base.store.database import Database
 from rackstream.chain.batches import BatchingClient
-from rackstream.index.chain_index import ChainIndex
-from rackstream.store.database import Database
-from rackstream.web.app import create_app
+from rackstream.host.web.app import create_app
+from rackstream.kit.index.chain_index import ChainIndex
 from tests.support.clock import ManualClock
 from tests.support.contracts.scenario import SHARE, Scenario
 from tests.support.website.pages import web_settings
@@ -108,7 +108,7 @@ async def test_payments__several_claims__are_listed_by_page_newest_first(
 
     # The web page shows the oldest claim if it fits, and otherwise links to earlier payments.
     for size, has_more in ((2, True), (3, False)):
-        monkeypatch.setattr("rackstream.features.income.routes.PAYMENTS_A_PAGE", size)
+        monkeypatch.setattr("rackstream.own.income.routes.PAYMENTS_A_PAGE", size)
         shown = (await api.get(f"/portfolio/{holder.address}/payments")).text
         assert ("Earlier payments" in shown) == has_more
         assert [claim in shown for claim in claims[::-1]] == [True, True, not has_more]

@@ -11,7 +11,7 @@ import pytest
 from ape import chain
 from ape.api import AccountAPI
 
-from rackstream.store.database import migrate
+from rackstream.base.store.database import migrate
 from tests.support.contracts.scenario import USD, Scenario
 from tests.support.servers.database import url
 from tests.support.website.server import Market, open_market, serving

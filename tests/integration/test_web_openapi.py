@@ -24,7 +24,7 @@ from schemathesis.core.result import Ok
 from schemathesis.schemas import APIOperation
 from schemathesis.specs.openapi.checks import positive_data_acceptance
 
-from rackstream.store.embedded import EmbeddedPostgres
+from rackstream.base.store.embedded import EmbeddedPostgres
 from tests.architecture.tree import ROOT
 from tests.support.contracts.scenario import Scenario
 from tests.support.search import searched

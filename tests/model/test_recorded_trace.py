@@ -27,9 +27,9 @@ from rackstream.domain.telemetry.figures import (
 )
 from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.domain.telemetry.samples import Sample, canonical_samples
-from rackstream.recordings.files import load_trace
-from rackstream.recordings.replay import PowerModel, Replay, gpu_set_of_trace
-from rackstream.types import ClusterId, Epoch
+from rackstream.domain.types import ClusterId, Epoch
+from rackstream.oracle.recordings.files import load_trace
+from rackstream.oracle.recordings.replay import PowerModel, Replay, gpu_set_of_trace
 from tests.support.required import recorded
 
 INTERVAL = 57_000

@@ -31,7 +31,7 @@ from rich.progress import (
 from tests.mutation.judging import Judge, Results, Verdict
 from tests.mutation.mutants import Mutant, mutants_of
 from tests.mutation.python_mutants import LOGIC, python_mutants_of
-from tests.mutation.python_suites import FIRST_STAGE, PACKAGE, PythonSuites
+from tests.mutation.python_suites import FIRST_STAGE, FLOORS_WITH_FEATURES, PACKAGE, PythonSuites
 from tests.mutation.report import REQUIRED, Report
 from tests.mutation.sampling import SEED, sample
 from tests.mutation.suites import Suites
@@ -62,7 +62,8 @@ PYTHON_MONEY = (
     f"{PACKAGE}domain/*/*.py",
     f"{PACKAGE}domain/*/*/*.py",
     *(
-        f"{PACKAGE}features/*/{part}.py"
+        f"{PACKAGE}{floor}/*/{part}.py"
+        for floor in FLOORS_WITH_FEATURES
         for part in ("plans", "plans/*", "*reader", "reader/*", "*/reader", "tasks")
     ),
 )

@@ -22,6 +22,7 @@ from tests.mutation.python_mutants import ON_IMPORT
 from tests.mutation.suites import Stage, Suites
 
 PACKAGE = "api/rackstream/"
+FLOORS_WITH_FEATURES = ("oracle", "own", "sell", "finance", "invest")
 FIRST_STAGE = "unit"
 SECOND_STAGE = "pages and stories"
 SECONDS = 120
@@ -168,9 +169,10 @@ def _file_of(test: str) -> str:
 
 
 def _folder_of(path: str) -> str:
-    """A path's first folder, feature or contract module."""
+    """A path's floor, feature or contract module."""
     folders = PurePosixPath(path).parent.parts
-    return "/".join(folders[: 2 if path.startswith(("features/", "contracts/")) else 1])
+    has_rooms = path.startswith((*FLOORS_WITH_FEATURES, "host", "contracts"))
+    return "/".join(folders[: 2 if has_rooms else 1])
 
 
 def _test_folder(test: str) -> str:

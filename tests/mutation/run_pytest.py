@@ -12,7 +12,7 @@ import sys
 import pytest
 from ape.exceptions import CompilerError
 
-from rackstream.deployment.contract_build import ensure_compiled
+from rackstream.kit.deployment.contract_build import ensure_compiled
 from tests.mutation.suites import DOES_NOT_COMPILE
 
 if __name__ == "__main__":

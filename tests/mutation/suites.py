@@ -19,7 +19,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from pathlib import Path
 
-from rackstream.deployment.contract_build import dependents
+from rackstream.kit.deployment.contract_build import dependents
 from tests.mutation.mutants import Mutant
 
 CODE_SIZE = 1_000_000

@@ -4,7 +4,8 @@ import re
 import traceback
 from collections import Counter
 
-from rackstream import RackstreamError, errors
+from rackstream import RackstreamError
+from rackstream.domain import errors
 
 USD = 10**6
 DUST = 1_000

@@ -9,7 +9,7 @@ from functools import cache
 import httpx
 
 from rackstream import NewTerms
-from rackstream.features.portfolios.schemas import ListedPosition
+from rackstream.invest.portfolios.schemas import ListedPosition
 from tests.e2e.advice.story import Story, is_order, said_by
 from tests.stories.findings import Findings
 

@@ -11,12 +11,12 @@ from unittest.mock import patch
 from rackstream.chain.record import local_urls
 from rackstream.domain.signing.signatures import Signer
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_end, epoch_start, epoch_window_ms
-from rackstream.features.clusters import gpu_manifests
-from rackstream.features.shortcuts import hours
-from rackstream.hosting import config, hardware, serve, status
-from rackstream.hosting.checks.chain import _last_hour
+from rackstream.domain.types import EnergySource
+from rackstream.host.machine import config, hardware, serve, status
+from rackstream.host.machine.checks.chain import _last_hour
 from rackstream.kit.cli.accounts import unlock
-from rackstream.types import EnergySource
+from rackstream.library.shortcuts import hours
+from rackstream.own.clusters import gpu_manifests
 from tests.support.cli.hosting import run
 
 RENT = 2

@@ -12,8 +12,13 @@ import pytest
 from structlog.dev import RichTracebackFormatter, plain_traceback
 
 from tests.support.chain.direct_node import clients_asking_directly
+from tests.support.deployments.fixtures import *  # noqa: F403
 
-_FEATURES = {"cli", "deployment", "features"}
+_OF_COMMANDS = (
+    *("cli/", "kit/deployment/", "library/shortcuts/", "oracle/reporters/"),
+    *("own/", "sell/", "finance/", "invest/"),
+)
+_OF_SERVICES = ("sell/gateway/", "sell/ngram/", "invest/statement/")
 
 
 @pytest.fixture(scope="session", autouse=True)
@@ -26,6 +31,7 @@ def _lean_process() -> Iterator[None]:
 
 @pytest.fixture(scope="module", autouse=True)
 def _lean_clients(request: pytest.FixtureRequest) -> Iterator[None]:
-    folder = request.path.relative_to(Path(__file__).parent).parts[0]
-    with clients_asking_directly() if folder in _FEATURES else nullcontext():
+    path = request.path.relative_to(Path(__file__).parent).as_posix()
+    is_lean = path.startswith(_OF_COMMANDS) and not path.startswith(_OF_SERVICES)
+    with clients_asking_directly() if is_lean else nullcontext():
         yield

@@ -11,37 +11,37 @@ from rackstream.domain.leases.ssh_key import MAX_KEY_BYTES
 from rackstream.domain.payments.eip3009 import MAX_SIGNATURE_BYTES, MAX_VALUE_USD6
 from rackstream.domain.payments.vouchers import MAX_LOCK_SECONDS, MAX_USD6
 from rackstream.domain.revenue.debt_service import PERIOD_SECONDS
-from rackstream.domain.revenue.earned_income import BOUNDARY_SECONDS, MAX_STREAM_DAYS
 from rackstream.domain.revenue.financing_limits import MAX_LOANS, MAX_LTV_BPS, MIN_RAISE_BPS
 from rackstream.domain.revenue.prepayments import MAX_DAYS, MIN_USD6
-from rackstream.features.auctions.schedule import (
+from rackstream.domain.revenue.stream.earned_income import BOUNDARY_SECONDS, MAX_STREAM_DAYS
+from rackstream.domain.types import DAY_SECONDS, EPOCH_SECONDS
+from rackstream.finance.auctions.schedule import (
     BIDDING_SECONDS,
     CALL_CLOSING_SECONDS,
     CALL_SECONDS,
     CLOSING_SECONDS,
 )
-from rackstream.features.clusters.offering_terms import (
+from rackstream.finance.loans.contract import MIN_DEFAULT_USD6
+from rackstream.finance.offerings.acceptance import EVALUATION_SECONDS, SPEC_NOTICE_SECONDS
+from rackstream.finance.offerings.terms import WITHDRAWAL_NOTICE_SECONDS
+from rackstream.finance.votes.proposal import CONSENT_SECONDS, EXECUTION_SECONDS, NOTICE_SECONDS
+from rackstream.finance.votes.reader import QUORUM_BPS
+from rackstream.invest.share_loans.contract import START_MULTIPLE
+from rackstream.invest.trades.plans.planner import MAX_HOURS
+from rackstream.oracle.reporters.bonds import MINIMUM_BOND_USD6, PENALTY_USD6
+from rackstream.own.clusters.offering_terms import (
     ALLOTMENT_SECONDS,
     DEFAULT_TEST_EPOCHS,
     MAX_DELIVERY_SECONDS,
     MAX_OPEN_SECONDS,
     MAX_PRINCIPAL_USD6,
 )
-from rackstream.features.clusters.reader.operator_pay import KEPT_SECONDS, MAX_TERMS
-from rackstream.features.income.reader import FROZEN_WHOLE
-from rackstream.features.leases.plans import MAX_LEASE_GPUS, MAX_OFFER_SECONDS
-from rackstream.features.leases.risks import OUTAGE_HOURS
-from rackstream.features.loans.contract import MIN_DEFAULT_USD6
-from rackstream.features.offerings.acceptance import EVALUATION_SECONDS, SPEC_NOTICE_SECONDS
-from rackstream.features.offerings.terms import WITHDRAWAL_NOTICE_SECONDS
-from rackstream.features.reporters.bonds import MINIMUM_BOND_USD6, PENALTY_USD6
-from rackstream.features.share_loans.contract import START_MULTIPLE
-from rackstream.features.shares.contract import NEVER, UNTIL_DELIVERY
-from rackstream.features.shares.plans import MAX_LOCK_DAY
-from rackstream.features.trades.plans.planner import MAX_HOURS
-from rackstream.features.votes.proposal import CONSENT_SECONDS, EXECUTION_SECONDS, NOTICE_SECONDS
-from rackstream.features.votes.reader import QUORUM_BPS
-from rackstream.types import DAY_SECONDS, EPOCH_SECONDS
+from rackstream.own.clusters.reader.operator_pay import KEPT_SECONDS, MAX_TERMS
+from rackstream.own.income.reader import FROZEN_WHOLE
+from rackstream.own.shares.contract import NEVER, UNTIL_DELIVERY
+from rackstream.own.shares.plans import MAX_LOCK_DAY
+from rackstream.sell.leases.plans import MAX_LEASE_GPUS, MAX_OFFER_SECONDS
+from rackstream.sell.leases.risks import OUTAGE_HOURS
 
 CONTRACTS = Path(__file__).resolve().parents[2] / "contracts"
 UNITS = {"hours": 3_600, "days": 86_400, "*": 1}

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from rackstream.errors import Malformed
-from rackstream.features.platform.rollout import RoleHolders
-from rackstream.tables.numbers import parse_amounts
+from rackstream.base.tables.numbers import parse_amounts
+from rackstream.domain.errors import Malformed
+from rackstream.own.platform.rollout import RoleHolders
 
 CHECKSUMMED_ADDRESS = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed"
 

@@ -19,9 +19,9 @@ from eth_account import Account
 from playwright.async_api import async_playwright, expect
 
 from rackstream.chain.views import IncomeKind
-from rackstream.features.platform.rollout import RoleHolders
-from rackstream.features.trades.contract import ShareOffer
+from rackstream.invest.trades.contract import ShareOffer
 from rackstream.kit.processes import Program, is_answering
+from rackstream.own.platform.rollout import RoleHolders
 from tests.browser.conftest import PHONE, chromium_path, follow, keep_picture
 from tests.support.chain.ape_chain import connected
 from tests.support.chain.own_node import Node

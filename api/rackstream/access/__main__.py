@@ -18,15 +18,15 @@ import structlog
 from rackstream.access import health
 from rackstream.access.access_watch import AccessWatch
 from rackstream.access.hook_runner import HookRunner
+from rackstream.base.logs import log_as_json
+from rackstream.base.settings import AccessSettings
 from rackstream.chain import deployments
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.leases.contract import Leases
-from rackstream.errors import ConfigurationError, Unavailable
-from rackstream.logs import log_as_json
-from rackstream.service_command import clock_of, exit_status, load_settings, service_parser
-from rackstream.settings import AccessSettings
-from rackstream.types import ClusterId
+from rackstream.domain.errors import ConfigurationError, Unavailable
+from rackstream.domain.types import ClusterId
+from rackstream.kit.service.command import clock_of, exit_status, load_settings, service_parser
 
 _log = structlog.get_logger("rackstream.access")
 

@@ -14,10 +14,10 @@ from rackstream.chain.contracts import ClusterRegistry
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.leases.book import LeaseReader
 from rackstream.chain.platform import Platform
+from rackstream.domain.errors import ChainBehind, ChainError, Unavailable
 from rackstream.domain.leases.gpu_lease import GpuLease
 from rackstream.domain.telemetry.epochs import epoch_at
-from rackstream.errors import ChainBehind, ChainError, Unavailable
-from rackstream.types import ClusterId, Epoch
+from rackstream.domain.types import ClusterId, Epoch
 
 _log = structlog.get_logger(__name__)
 

@@ -14,7 +14,7 @@ from rackstream.domain.leases.delivery import assign_gpus
 from rackstream.domain.leases.gpu_lease import GpuLease
 from rackstream.domain.signing.codec import gpu_id_of
 from rackstream.domain.telemetry.epochs import epoch_start
-from rackstream.types import Epoch, GpuId
+from rackstream.domain.types import Epoch, GpuId
 
 
 class AccessGrant(BaseModel):

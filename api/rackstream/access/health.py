@@ -11,9 +11,9 @@ from typing import IO, Final
 
 from pydantic import BaseModel, ValidationError
 
-from rackstream.deadline import Deadline
-from rackstream.errors import ConfigurationError
-from rackstream.files.atomic import write_atomically
+from rackstream.base.deadline import Deadline
+from rackstream.base.files.atomic import write_atomically
+from rackstream.domain.errors import ConfigurationError
 
 _LOCK_FILE: Final = "lock"
 _HEALTH_FILE: Final = "health.json"

@@ -33,7 +33,7 @@ from contextlib import closing, suppress
 from pathlib import Path
 from typing import Any, Final
 
-from rackstream.files.presence import exists
+from rackstream.base.files.presence import exists
 
 _SSHD: Final = "/usr/sbin/sshd"
 _DRIVER: Final = Path("/proc/driver/nvidia/gpus")

@@ -21,9 +21,9 @@ from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import At, Contract
 from rackstream.chain.log_reader import MAX_ADDRESSES, LogFilter
 from rackstream.chain.views import Block, Log
+from rackstream.domain.errors import RackstreamError, UndecodableAnswer
 from rackstream.domain.signing.codec import address_bytes
-from rackstream.errors import RackstreamError, UndecodableAnswer
-from rackstream.types import Address
+from rackstream.domain.types import Address
 
 _MAX_CODE_SIZES: Final = 500
 _MAX_HEADERS: Final = 10_000

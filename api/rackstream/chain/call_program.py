@@ -10,11 +10,16 @@ from collections.abc import Iterator, Sequence
 from itertools import chain
 from typing import Final, Protocol
 
+from rackstream.base.concurrency import map_concurrently
 from rackstream.chain.abi import decode_revert
-from rackstream.concurrency import map_concurrently
+from rackstream.domain.errors import (
+    ContractReverted,
+    NodeRefused,
+    RackstreamError,
+    UndecodableAnswer,
+)
 from rackstream.domain.signing.codec import address_bytes
-from rackstream.errors import ContractReverted, NodeRefused, RackstreamError, UndecodableAnswer
-from rackstream.types import Address
+from rackstream.domain.types import Address
 
 MAX_CALLS: Final = 32
 """The most calls in one request. The program returns its results as if they were contract code, so

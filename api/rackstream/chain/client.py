@@ -25,15 +25,15 @@ from rackstream.chain.log_reader import LogFilter, decode_log
 from rackstream.chain.node import Node, hex_bytes, integer
 from rackstream.chain.transactions import Refusal, refusal_of
 from rackstream.chain.views import Log, TransactionReceipt
-from rackstream.domain.signing.codec import parse_address, to_hex
-from rackstream.domain.signing.hashing import keccak256
-from rackstream.errors import (
+from rackstream.domain.errors import (
     BlockMissing,
     ChainUnavailable,
     NodeRefused,
     Unavailable,
 )
-from rackstream.types import Address
+from rackstream.domain.signing.codec import parse_address, to_hex
+from rackstream.domain.signing.hashing import keccak256
+from rackstream.domain.types import Address
 
 DEFAULT_TIMEOUT_SECONDS = 10.0
 

@@ -12,9 +12,9 @@ from typing import Any
 
 import httpx
 
-from rackstream.errors import ChainUnavailable, WrongChain, reason_of
-from rackstream.http.limited import LimitedClient
-from rackstream.http.proxies import proxy_url_for
+from rackstream.base.http.limited import LimitedClient
+from rackstream.base.http.proxies import proxy_url_for
+from rackstream.domain.errors import ChainUnavailable, WrongChain, reason_of
 
 CACHE_SECONDS = 0.025
 # A local node responds within milliseconds. The caller may be an event loop, for which an old time

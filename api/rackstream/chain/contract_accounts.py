@@ -5,10 +5,10 @@ from __future__ import annotations
 from typing import Final
 
 from rackstream.chain.client import ChainClient
+from rackstream.domain.errors import Busy, ChainError, ContractReverted
 from rackstream.domain.signing.codec import parse_address, to_hex
 from rackstream.domain.signing.eip712 import word
-from rackstream.errors import Busy, ChainError, ContractReverted
-from rackstream.types import Address, Digest
+from rackstream.domain.types import Address, Digest
 
 _IS_VALID_SIGNATURE: Final = bytes.fromhex("1626ba7e")
 """The selector of `isValidSignature(bytes32,bytes)`, which is also what that function returns for a

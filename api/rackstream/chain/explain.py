@@ -23,8 +23,8 @@ from string import Formatter
 from typing import Any, Final
 
 from rackstream.chain import roles
-from rackstream.errors import ContractReverted
-from rackstream.formatting import duration, percent, price, share_count, shares, utc
+from rackstream.domain.errors import ContractReverted
+from rackstream.domain.formatting import duration, percent, price, share_count, shares, utc
 
 Sentence = str | Callable[[Mapping[str, Any]], str]
 Reverts = Mapping[str, Sentence | tuple[Sentence, str]]
@@ -33,7 +33,7 @@ HOW_TO_APPLY: Final = "Apply on the platform’s page “Get ready”."
 """The last sentence of each error that says a wallet is not admitted. Commands replace the sentence
 with a link if the profile has an `apply_url`."""
 
-_FEATURES: Final = "rackstream.features"
+_FLOORS_WITH_FEATURES: Final = ("oracle", "own", "sell", "finance", "invest")
 
 _UNITS: Final[Mapping[str, Callable[[int], str]]] = {
     "usd": price,
@@ -74,10 +74,12 @@ def explain(revert: ContractReverted) -> Explanation:
 def known_reverts() -> Reverts:
     """Collect every feature's `REVERTS` into one table, keyed by error name."""
     found: dict[str, Sentence | tuple[Sentence, str]] = {}
-    for feature in iter_modules(import_module(_FEATURES).__path__):
-        name = f"{_FEATURES}.{feature.name}.messages"
-        if feature.ispkg and find_spec(name) is not None:
-            found |= getattr(import_module(name), "REVERTS", {})
+    for floor in _FLOORS_WITH_FEATURES:
+        package = import_module(f"rackstream.{floor}")
+        for feature in iter_modules(package.__path__, f"{package.__name__}."):
+            name = f"{feature.name}.messages"
+            if feature.ispkg and find_spec(name) is not None:
+                found |= getattr(import_module(name), "REVERTS", {})
     return found
 
 

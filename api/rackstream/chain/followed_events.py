@@ -12,7 +12,7 @@ from rackstream.chain.contracts import Contract, DecodedEvent
 from rackstream.chain.contracts.base import merge_events
 from rackstream.chain.contracts.totals import Total
 from rackstream.chain.views import Block, Log
-from rackstream.errors import ChainError
+from rackstream.domain.errors import ChainError
 
 _ALIGNED_BLOCKS: Final = 32
 """After its first read, a cache ends at a block number divisible by this. All caches in a server

@@ -27,8 +27,7 @@ from typing import Any, Final
 from rackstream.chain.deployments import ContractRecord
 from rackstream.chain.node import LOGS_METHOD, Node, hex_bytes, integer, is_behind
 from rackstream.chain.views import Log
-from rackstream.domain.signing.codec import parse_address, to_hex
-from rackstream.errors import (
+from rackstream.domain.errors import (
     BlockMissing,
     ChainRateLimited,
     ChainTimeout,
@@ -36,7 +35,8 @@ from rackstream.errors import (
     EventsUnavailable,
     NodeRefused,
 )
-from rackstream.types import Address
+from rackstream.domain.signing.codec import parse_address, to_hex
+from rackstream.domain.types import Address
 
 WINDOW_BLOCKS: Final = 10_000
 """The blocks in a first request. Providers that set no limit still answer quickly at this size."""

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from rackstream.errors import ConfigurationError
-from rackstream.types import LOCAL_CHAIN_ID
+from rackstream.domain.errors import ConfigurationError
+from rackstream.domain.types import LOCAL_CHAIN_ID
 
 MAIN_NETWORKS: Final = {
     1: "Ethereum",

@@ -12,8 +12,8 @@ from functools import partial, wraps
 from itertools import accumulate
 from typing import Any, Final, Literal
 
-from rackstream.errors import Conflict
-from rackstream.types import Address
+from rackstream.domain.errors import Conflict
+from rackstream.domain.types import Address
 
 NEXT_BLOCK: Final = "pending"
 """Plans are checked against the pending block. On a quiet chain, the newest mined block can be so

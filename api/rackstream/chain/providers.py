@@ -22,6 +22,7 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from typing import Any, Final
 
+from rackstream.base.clock import SystemClock
 from rackstream.chain.block_time import MAX_LAG, MIN_SAMPLE_BLOCKS, SAMPLE_BLOCKS, BlockTime, Span
 from rackstream.chain.node import (
     Node,
@@ -32,8 +33,7 @@ from rackstream.chain.node import (
     is_behind,
 )
 from rackstream.chain.views import Block
-from rackstream.clock import SystemClock
-from rackstream.errors import (
+from rackstream.domain.errors import (
     BlockMissing,
     ChainBehind,
     ChainRateLimited,
@@ -46,7 +46,7 @@ from rackstream.errors import (
     Unavailable,
     WrongChain,
 )
-from rackstream.types import LOCAL_CHAIN_ID
+from rackstream.domain.types import LOCAL_CHAIN_ID
 
 PATIENCE_SECONDS = 30.0
 MAX_HEAD_AGE_SECONDS: Final = 120

@@ -14,6 +14,7 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any, Final
 
+from rackstream.base.keys import refuse_well_known
 from rackstream.chain import providers
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contract_accounts import delegate_of
@@ -31,10 +32,7 @@ from rackstream.chain.transactions import (
     sign_transaction,
 )
 from rackstream.chain.views import TransactionReceipt
-from rackstream.domain.signing import signatures
-from rackstream.domain.signing.codec import to_hex
-from rackstream.domain.signing.hashing import keccak256
-from rackstream.errors import (
+from rackstream.domain.errors import (
     ChainError,
     ContractReverted,
     KeyRefused,
@@ -42,9 +40,11 @@ from rackstream.errors import (
     RackstreamError,
     Unavailable,
 )
-from rackstream.formatting import counted
-from rackstream.keys import refuse_well_known
-from rackstream.types import Address, Signature
+from rackstream.domain.formatting import counted
+from rackstream.domain.signing import signatures
+from rackstream.domain.signing.codec import to_hex
+from rackstream.domain.signing.hashing import keccak256
+from rackstream.domain.types import Address, Signature
 
 MINING_SECONDS: Final = 600
 """The maximum number of seconds that a command waits for a transaction to be mined."""

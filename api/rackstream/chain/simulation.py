@@ -8,9 +8,9 @@ from itertools import takewhile
 from rackstream.chain.abi import decode_revert
 from rackstream.chain.plan import NEXT_BLOCK, Step, first_batch
 from rackstream.chain.platform import Platform
+from rackstream.domain.errors import ChainUnavailable, ContractReverted, NodeRefused
 from rackstream.domain.signing.codec import to_hex
-from rackstream.errors import ChainUnavailable, ContractReverted, NodeRefused
-from rackstream.types import Address
+from rackstream.domain.types import Address
 
 
 async def simulate(platform: Platform, steps: Sequence[Step], sender: Address) -> None:

@@ -8,15 +8,15 @@ from itertools import count
 from pathlib import Path
 from typing import Any
 
+from rackstream.base.files.atomic import write_atomically
 from rackstream.chain.contract_releases import AbiEntry
 from rackstream.chain.deployments import PER_CLUSTER, SHARE
 from rackstream.chain.platform import Platform
-from rackstream.errors import NotFound
-from rackstream.features.clusters.governance import governance_of
-from rackstream.features.offerings.contract import offered_by
-from rackstream.files.atomic import write_atomically
-from rackstream.library.contracts import find_contract
-from rackstream.types import Address
+from rackstream.domain.errors import NotFound
+from rackstream.domain.types import Address
+from rackstream.finance.offerings.contract import offered_by
+from rackstream.library.bridges.contracts import find_contract
+from rackstream.own.clusters.governance import governance_of
 
 
 async def read_document(platform: Platform) -> tuple[dict[str, Any], list[str]]:

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import rackstream.cli.cluster_revenue
-import rackstream.features.history.commands
-import rackstream.features.income.commands
-import rackstream.features.loans.commands.specs
-import rackstream.features.outlooks.cluster_commands
-import rackstream.features.outlooks.commands
-import rackstream.features.parties.commands
-import rackstream.features.portfolios.returns.commands
-import rackstream.features.sales.commands  # noqa: F401
-from rackstream.features.clusters.commands import cluster
+import rackstream.finance.loans.commands.specs
+import rackstream.invest.history.commands
+import rackstream.invest.outlooks.cluster_commands
+import rackstream.invest.outlooks.commands
+import rackstream.invest.parties.commands
+import rackstream.invest.portfolios.returns.commands
+import rackstream.own.income.commands
+import rackstream.sell.sales.commands  # noqa: F401
+from rackstream.own.clusters.commands import cluster
 
 __all__ = ["cluster"]

@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, Final
 import click
 
 from rackstream.domain.terms import grave_risk
-from rackstream.features.clusters.commands import cluster
+from rackstream.domain.types import ClusterId
 from rackstream.kit.cli.options import cluster_argument
-from rackstream.types import ClusterId
+from rackstream.own.clusters.commands import cluster
 
 if TYPE_CHECKING:
     from rackstream.kit.cli.run import Run
@@ -31,8 +31,8 @@ hours_option = click.option(
 @hours_option
 async def quality(run: Run, cluster_id: int, hours: int) -> None:
     """Show a cluster's unbilled GPU time and its income from related parties, for each hour."""
-    from rackstream.audit.revenue_auditor import RevenueAuditor
-    from rackstream.features.income.tables import quality_table
+    from rackstream.oracle.audit.revenue_auditor import RevenueAuditor
+    from rackstream.own.income.tables import quality_table
 
     auditor = RevenueAuditor(run.platform, ClusterId(cluster_id))
     audited = await auditor.hours(hours)
@@ -52,7 +52,7 @@ async def quality(run: Run, cluster_id: int, hours: int) -> None:
 )
 async def inference(run: Run, cluster_id: int, limit: int) -> None:
     """List the most recent inference payments that a cluster has received."""
-    from rackstream.features.payments.allocations import allocations_table, read_allocations
+    from rackstream.sell.payments.allocations import allocations_table, read_allocations
 
     found = await read_allocations(run.platform, cluster_id, limit)
     none = f"Cluster {cluster_id} has received no payments for inference yet."

@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING
 
 import click
 
-import rackstream.features.shortcuts.commands  # noqa: F401
+import rackstream.library.shortcuts.commands  # noqa: F401
 from rackstream.domain.terms import grave_risk
-from rackstream.features.platform.commands import dev
 from rackstream.kit.cli.options import InputFile, cluster_argument, token_options
+from rackstream.own.platform.commands import dev
 
 __all__ = ["dev", "export_abis"]
 
@@ -60,8 +60,8 @@ def export_abis(check: bool, release: str | None) -> None:
             "this command compiles the contracts, so it needs a checkout of the repository"
         )
     from rackstream.chain import contract_releases
-    from rackstream.deployment import contract_build
-    from rackstream.deployment.artifacts import compiled, is_fresh
+    from rackstream.kit.deployment import contract_build
+    from rackstream.kit.deployment.artifacts import compiled, is_fresh
 
     newest = contract_releases.path_of(contract_releases.newest_name())
     if release is None and is_fresh():

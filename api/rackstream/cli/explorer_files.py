@@ -14,11 +14,11 @@ from rackstream.chain.abi import encode_arguments
 from rackstream.chain.contracts import ZERO_ADDRESS
 from rackstream.chain.platform import Platform
 from rackstream.chain.record import release_sources
+from rackstream.domain.errors import ContractReverted, UndecodableAnswer
 from rackstream.domain.signing.codec import to_hex
-from rackstream.errors import ContractReverted, UndecodableAnswer
-from rackstream.features.clusters.governance import governance_of
-from rackstream.features.offerings.contract import CREATION_EVENTS, Offering, Vehicle
-from rackstream.types import Address
+from rackstream.domain.types import Address
+from rackstream.finance.offerings.contract import CREATION_EVENTS, Offering, Vehicle
+from rackstream.own.clusters.governance import governance_of
 
 
 @dataclass(frozen=True, slots=True)

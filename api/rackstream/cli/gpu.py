@@ -48,9 +48,9 @@ def verify(file: Path, nonce: bytes | None, is_json: bool) -> None:
 
     The exit status is 1 if a report is refused, and 2 if the file cannot be read.
     """
+    from rackstream.base.files.config import read_json
     from rackstream.domain.attestation.evidence_json import entries_of
-    from rackstream.errors import InvalidInput
-    from rackstream.files.config import read_json
+    from rackstream.domain.errors import InvalidInput
 
     try:
         entries = entries_of(read_json(file, _MAX_FILE_BYTES))

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 import click
 
 from rackstream.cli.status import status
-from rackstream.features.platform.commands import platform
-from rackstream.features.platform.deploy_command import deploy
+from rackstream.own.platform.commands import platform
+from rackstream.own.platform.deploy_command import deploy
 
 if TYPE_CHECKING:
     from rackstream.kit.cli.run import Run

@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING
 
 import click
 
+from rackstream.domain.redaction import redacted
 from rackstream.kit.cli.nouns import Noun
 from rackstream.kit.cli.options import json_option
-from rackstream.redaction import redacted
 
 if TYPE_CHECKING:
     from rackstream.kit.cli.profiles import Profiles
@@ -48,9 +48,9 @@ def add(
 
     from rackstream.chain.networks import network_name
     from rackstream.chain.record.directory import file_url
-    from rackstream.features.platform.joining import join
     from rackstream.kit.cli import accounts, profiles
     from rackstream.kit.cli.connection import Connection, chain_id_of, node_urls
+    from rackstream.own.platform.joining import join
 
     if account is not None:
         accounts.find_signer(account)

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from rackstream.features.platform.commands import platform
+from rackstream.own.platform.commands import platform
 
 if TYPE_CHECKING:
     from rackstream.kit.cli.run import Run

@@ -17,16 +17,16 @@ from rackstream.chain.platform import Platform
 from rackstream.chain.record import verification
 from rackstream.chain.record.verification import Mismatch, OtherLocalChain
 from rackstream.chain.views import ClusterStatus
-from rackstream.features.clusters.reader.figures import paid_to_holders
-from rackstream.features.income.reader import newest_block
-from rackstream.features.income.utilisation import UTILISATION_COLUMN, recent_utilisation
-from rackstream.features.platform.reader import holders_by_role
-from rackstream.features.reporters.messages import next_step
-from rackstream.features.reporters.reader import ever_registered, read_set
-from rackstream.formatting import dollars, percent, shares
+from rackstream.domain.formatting import dollars, percent, shares
+from rackstream.domain.types import BPS, Address
 from rackstream.kit.cli.parts import Part
 from rackstream.kit.cli.tables import Table, facts_of, numbers, table_of, text_cell
-from rackstream.types import BPS, Address
+from rackstream.oracle.reporters.messages import next_step
+from rackstream.oracle.reporters.reader import ever_registered, read_set
+from rackstream.own.clusters.reader.figures import paid_to_holders
+from rackstream.own.income.reader import newest_block
+from rackstream.own.income.utilisation import UTILISATION_COLUMN, recent_utilisation
+from rackstream.own.platform.reader import holders_by_role
 
 
 @dataclass(frozen=True, slots=True)

@@ -22,6 +22,11 @@ from decimal import Decimal
 from itertools import islice
 from typing import Final
 
+from rackstream.base.http.body_limit import BULK_MAX_BYTES
+from rackstream.base.http.limited import LimitedClient
+from rackstream.base.keys import refuse_well_known
+from rackstream.base.logs import redact_libraries
+from rackstream.base.settings import ClientSettings, PayerSettings
 from rackstream.chain import deployments
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import InferencePayments
@@ -35,19 +40,20 @@ from rackstream.client.transport import PayingTransport
 from rackstream.client.voucher_channel import Terms, VoucherChannel
 from rackstream.client.wallet import Wallet
 from rackstream.domain.amounts import parse_amount
+from rackstream.domain.errors import (
+    ChainStuck,
+    ConfigurationError,
+    Conflict,
+    Malformed,
+    RackstreamError,
+)
+from rackstream.domain.formatting import counted, exact_dollars, short, utc
 from rackstream.domain.payments.api_key import ApiKey
 from rackstream.domain.payments.spending import DEFAULT_DAYS, Spending
 from rackstream.domain.payments.urls import root_url
 from rackstream.domain.signing.signatures import Signer
-from rackstream.errors import ChainStuck, ConfigurationError, Conflict, Malformed, RackstreamError
-from rackstream.formatting import counted, exact_dollars, short, utc
-from rackstream.http.body_limit import BULK_MAX_BYTES
-from rackstream.http.limited import LimitedClient
-from rackstream.keys import refuse_well_known
-from rackstream.logs import redact_libraries
-from rackstream.service_command import load_settings, service_parser
-from rackstream.settings import ClientSettings, PayerSettings
-from rackstream.types import DAY_SECONDS, Address
+from rackstream.domain.types import DAY_SECONDS, Address
+from rackstream.kit.service.command import load_settings, service_parser
 
 _MAX_USD6: Final = 10**16 - 1
 

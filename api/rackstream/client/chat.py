@@ -9,8 +9,8 @@ from typing import Any, Final
 
 import httpx
 
+from rackstream.domain.errors import GatewayUnavailable, PaymentRefused, reason_of
 from rackstream.domain.payments.x402 import PAYMENT_RESPONSE_HEADER, PaymentResponse
-from rackstream.errors import GatewayUnavailable, PaymentRefused, reason_of
 
 RECEIPT_HEADER = "Receipt-Id"
 

@@ -23,6 +23,10 @@ from typing import TYPE_CHECKING, Any, Final, Self
 
 import httpx
 
+from rackstream.base.http.body_limit import BULK_MAX_BYTES
+from rackstream.base.http.limited import AsyncLimitedClient, LimitedClient
+from rackstream.base.http.proxies import proxy_url_for
+from rackstream.base.http.tls import tls_context
 from rackstream.client.chat import (
     CHAT_PATH,
     Answered,
@@ -38,13 +42,7 @@ from rackstream.client.receipts import OwnReceipt, receipts, spending, statement
 from rackstream.client.transport import AsyncPayingTransport, PayingTransport
 from rackstream.client.voucher_channel import ChannelState, Terms, VoucherChannel
 from rackstream.domain.amounts import parse_millionths
-from rackstream.domain.payments.api_key import ApiKey
-from rackstream.domain.payments.spending import DEFAULT_DAYS, Spending
-from rackstream.domain.payments.urls import root_url
-from rackstream.domain.payments.vouchers import MAX_USD6
-from rackstream.domain.payments.x402 import PAYMENT_REQUIRED_HEADER, PaymentRequired
-from rackstream.domain.signing.codec import parse_uint
-from rackstream.errors import (
+from rackstream.domain.errors import (
     BadApiKey,
     ConfigurationError,
     GatewayUnavailable,
@@ -53,11 +51,13 @@ from rackstream.errors import (
     SpendLimitReached,
     reason_of,
 )
-from rackstream.formatting import price, utc
-from rackstream.http.body_limit import BULK_MAX_BYTES
-from rackstream.http.limited import AsyncLimitedClient, LimitedClient
-from rackstream.http.proxies import proxy_url_for
-from rackstream.http.tls import tls_context
+from rackstream.domain.formatting import price, utc
+from rackstream.domain.payments.api_key import ApiKey
+from rackstream.domain.payments.spending import DEFAULT_DAYS, Spending
+from rackstream.domain.payments.urls import root_url
+from rackstream.domain.payments.vouchers import MAX_USD6
+from rackstream.domain.payments.x402 import PAYMENT_REQUIRED_HEADER, PaymentRequired
+from rackstream.domain.signing.codec import parse_uint
 
 if TYPE_CHECKING:
     from openai import OpenAI

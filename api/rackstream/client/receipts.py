@@ -9,9 +9,16 @@ from typing import Final
 
 import httpx
 
+from rackstream.base.clock import SystemClock
 from rackstream.client.chat import get_json, message_of
 from rackstream.client.voucher_channel import Terms
-from rackstream.clock import SystemClock
+from rackstream.domain.errors import (
+    BadSignature,
+    GatewayUnavailable,
+    InvalidInput,
+    Malformed,
+    reason_of,
+)
 from rackstream.domain.payments.prices import gateway_domain
 from rackstream.domain.payments.published_batches import parse_batch_id
 from rackstream.domain.payments.receipts import Receipt
@@ -19,8 +26,7 @@ from rackstream.domain.payments.receipts_token import ReceiptsToken
 from rackstream.domain.payments.spending import MONTH_PATTERN, Spending
 from rackstream.domain.signing.codec import parse_hex
 from rackstream.domain.signing.signatures import Signer, require_signer
-from rackstream.errors import BadSignature, GatewayUnavailable, InvalidInput, Malformed, reason_of
-from rackstream.types import SIGNATURE_BYTES, Address, Digest, Signature
+from rackstream.domain.types import SIGNATURE_BYTES, Address, Digest, Signature
 
 _PAGE: Final = 100
 

@@ -16,16 +16,16 @@ from typing import Final
 
 import httpx
 
+from rackstream.base.http.limited import ACCEPTED_ENCODING, limit_body
+from rackstream.base.http.proxies import proxy_url_for
+from rackstream.base.http.tls import tls_context
 from rackstream.client.voucher_channel import SignedVoucher, VoucherChannel, parse_channel
+from rackstream.domain.errors import GatewayUnavailable
 from rackstream.domain.payments.x402 import (
     PAYMENT_REQUIRED_HEADER,
     PAYMENT_SIGNATURE_HEADER,
     PaymentRequired,
 )
-from rackstream.errors import GatewayUnavailable
-from rackstream.http.limited import ACCEPTED_ENCODING, limit_body
-from rackstream.http.proxies import proxy_url_for
-from rackstream.http.tls import tls_context
 
 _PAYMENT_REQUIRED: Final = 402
 

@@ -18,13 +18,13 @@ from rackstream.chain.signer import AccountSigner, NotMined
 from rackstream.chain.transactions import Transaction, sign_transaction
 from rackstream.chain.views import PayerAccount, TransactionReceipt
 from rackstream.client.voucher_channel import Terms
+from rackstream.domain.errors import ChainTimeout, ContractReverted
 from rackstream.domain.payments.deposits import DepositAuthorization
 from rackstream.domain.payments.vouchers import SessionAuthorization
 from rackstream.domain.signing.codec import parse_address
 from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.domain.signing.signatures import Signer
-from rackstream.errors import ChainTimeout, ContractReverted
-from rackstream.types import Address, Signature
+from rackstream.domain.types import Address, Signature
 
 MINED_SECONDS: Final = 180.0
 

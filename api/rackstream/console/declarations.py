@@ -12,10 +12,10 @@ from dataclasses import dataclass, field
 from inspect import Parameter, Signature
 from typing import Any, Final, Protocol, get_args
 
-from rackstream.errors import InvalidInput
+from rackstream.domain.errors import InvalidInput
 from rackstream.library import values
-from rackstream.library.orders import Order
 from rackstream.library.platform_client import PlatformClient
+from rackstream.library.running.orders import Order
 
 _POSITIONAL: Final = Parameter.POSITIONAL_OR_KEYWORD
 

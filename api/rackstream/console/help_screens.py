@@ -10,13 +10,13 @@ from rich.text import Text
 
 from rackstream.chain.contracts.symbols import read_unique_symbols
 from rackstream.console.declarations import VERBS
-from rackstream.errors import DeploymentMissing, RackstreamError
+from rackstream.domain.errors import DeploymentMissing, RackstreamError
 from rackstream.kit.cli.parts import Details, Fact, Part
 from rackstream.kit.cli.run import MAX_NAMED_CLUSTERS, Run
 from rackstream.kit.cli.tables import facts_of, text_cell
 from rackstream.kit.local_node import has_shortcuts
 from rackstream.library.platform_client import PlatformClient
-from rackstream.library.runner import Runner
+from rackstream.library.running.runner import Runner
 
 ROLES: Final = {
     "Anybody": "use help clusters cluster uptime outlook history returns parties holders sales"

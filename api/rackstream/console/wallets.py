@@ -5,12 +5,12 @@ from __future__ import annotations
 from ape import accounts
 from ape.api import AccountAPI
 
-from rackstream.deployment.network import connected_chain_id, find_account, node_url
+from rackstream.domain.errors import InvalidInput
 from rackstream.domain.signing.codec import parse_address
-from rackstream.errors import InvalidInput
+from rackstream.domain.types import LOCAL_CHAIN_ID, Address
 from rackstream.kit.cli import profiles
-from rackstream.library.ape_bridge import load_account
-from rackstream.types import LOCAL_CHAIN_ID, Address
+from rackstream.kit.deployment.network import connected_chain_id, find_account, node_url
+from rackstream.library.bridges.ape_bridge import load_account
 
 
 def default_account() -> str:

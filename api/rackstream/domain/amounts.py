@@ -15,8 +15,8 @@ from fractions import Fraction
 from numbers import Integral, Real
 from typing import Final
 
-from rackstream.errors import Malformed
-from rackstream.formatting import UNIT
+from rackstream.domain.errors import Malformed
+from rackstream.domain.formatting import UNIT
 
 MAX_DECIMALS: Final = "at most six decimals"
 """The `limit` of the error for a number that is finer than a millionth."""

@@ -13,7 +13,7 @@ from typing import Any, Final, cast
 
 import structlog
 
-from rackstream.errors import Busy, ChainError, Unavailable, reason_of
+from rackstream.domain.errors import Busy, ChainError, Unavailable, reason_of
 
 _log = structlog.get_logger("rackstream.web")
 

@@ -6,7 +6,7 @@ from typing import Annotated
 
 from pydantic import Field
 
-from rackstream.schemas import BigInteger
+from rackstream.base.schemas import BigInteger
 
 Usd6Amount = Annotated[BigInteger, Field(description="An amount in 10⁻⁶ dollars.")]
 ShareAmount = Annotated[BigInteger, Field(description="A number of shares, in 10⁻⁶ shares.")]

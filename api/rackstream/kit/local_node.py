@@ -12,9 +12,9 @@ from typing import Final
 from rackstream.chain.client import ChainClient
 from rackstream.chain.platform import Platform
 from rackstream.chain.record import local_urls
-from rackstream.errors import ConfigurationError, EventsUnavailable, NodeRefused
-from rackstream.formatting import utc
-from rackstream.types import LOCAL_CHAIN_ID, Address
+from rackstream.domain.errors import ConfigurationError, EventsUnavailable, NodeRefused
+from rackstream.domain.formatting import utc
+from rackstream.domain.types import LOCAL_CHAIN_ID, Address
 
 START_AGAIN: Final = "To start again on a temporary chain, call platform.reset()"
 

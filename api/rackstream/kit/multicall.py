@@ -14,19 +14,19 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import Final
 
+from rackstream.base.concurrency import map_concurrently
 from rackstream.chain.abi import encode
 from rackstream.chain.explain import explain
 from rackstream.chain.plan import Plan, Step, first_batch
 from rackstream.chain.platform import Platform
 from rackstream.chain.sending.plans import Sent, StepsFailed
 from rackstream.chain.simulation import simulate
-from rackstream.concurrency import map_concurrently
+from rackstream.domain.errors import ContractReverted, NodeRefused
+from rackstream.domain.formatting import counted
 from rackstream.domain.signing.hashing import keccak256
-from rackstream.errors import ContractReverted, NodeRefused
-from rackstream.formatting import counted
+from rackstream.domain.types import Address
 from rackstream.kit.cli.run import Run
 from rackstream.kit.local_node import has_shortcuts
-from rackstream.types import Address
 
 ADDRESS: Final = Address("0xcA11bde05977b3631167028862bE2a173976CA11")
 CODE_HASH: Final = bytes.fromhex("d5c15df687b16f2ff992fc8d767b4216323184a2bbc6ee2f9c398c318e770891")

@@ -27,10 +27,10 @@ from pathlib import Path
 from types import FrameType
 from typing import Final, Protocol
 
-from rackstream.concurrency import cancel
-from rackstream.deadline import Deadline
-from rackstream.errors import RackstreamError
-from rackstream.files.presence import exists
+from rackstream.base.concurrency import cancel
+from rackstream.base.deadline import Deadline
+from rackstream.base.files.presence import exists
+from rackstream.domain.errors import RackstreamError
 
 STOP_SECONDS = 10.0
 WATCH_SECONDS = 0.1

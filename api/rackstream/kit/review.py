@@ -6,8 +6,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from rackstream.chain.plan import Plan, Summary
+from rackstream.domain.formatting import cents
 from rackstream.domain.terms import OrderTerm, Risk, TermKind, of_kind, risks_in
-from rackstream.formatting import cents
 
 
 @dataclass(frozen=True, slots=True)

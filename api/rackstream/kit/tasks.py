@@ -1,6 +1,6 @@
 """The keeper's tasks: necessary transactions that anybody may send.
 
-A feature's `tasks.py` subclasses `TaskFinder`, and `keeper/finders.py` lists the subclass. Finders
+A feature's `tasks.py` subclasses `TaskFinder`, and `host/keeper/finders.py` lists it. Finders
 simulate their transactions, so they need not duplicate the contracts' rules.
 """
 
@@ -17,8 +17,8 @@ from rackstream.chain.block_time import SETTLED
 from rackstream.chain.plan import Step
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
-from rackstream.errors import ContractReverted
-from rackstream.types import Address, ClusterId
+from rackstream.domain.errors import ContractReverted
+from rackstream.domain.types import Address, ClusterId
 
 _log = structlog.get_logger(__name__)
 

@@ -14,9 +14,9 @@ from fractions import Fraction
 from typing import Final
 
 from rackstream.domain.amounts import parse_millionths
-from rackstream.errors import Malformed
-from rackstream.formatting import UNIT, counted, duration, price
-from rackstream.types import BPS, DAY_SECONDS, EPOCH_SECONDS, YEAR_SECONDS
+from rackstream.domain.errors import Malformed
+from rackstream.domain.formatting import UNIT, counted, duration, price
+from rackstream.domain.types import BPS, DAY_SECONDS, EPOCH_SECONDS, YEAR_SECONDS
 
 _SECONDS_IN: Final = {
     "hour": EPOCH_SECONDS,

@@ -8,17 +8,17 @@ from typing import TYPE_CHECKING, Self, cast
 
 from rackstream.kit.cli.run import Run
 from rackstream.library import values
-from rackstream.library.books.admitting import AdmittingVerbs
-from rackstream.library.books.auditing import AuditingVerbs
-from rackstream.library.books.importing import ImportingVerbs
-from rackstream.library.contracts import find_contract
-from rackstream.library.investing import InvestingVerbs
-from rackstream.library.operating import OperatingVerbs
-from rackstream.library.prepaying import PrepayingVerbs
-from rackstream.library.reading import ReadingVerbs
-from rackstream.library.runner import Runner
-from rackstream.library.shortcuts import ShortcutVerbs
+from rackstream.library.bridges.contracts import find_contract
+from rackstream.library.running.runner import Runner
 from rackstream.library.values import ClusterName
+from rackstream.library.verbs.admitting import AdmittingVerbs
+from rackstream.library.verbs.auditing import AuditingVerbs
+from rackstream.library.verbs.importing import ImportingVerbs
+from rackstream.library.verbs.investing import InvestingVerbs
+from rackstream.library.verbs.operating import OperatingVerbs
+from rackstream.library.verbs.prepaying import PrepayingVerbs
+from rackstream.library.verbs.reading import ReadingVerbs
+from rackstream.library.verbs.shortcuts import ShortcutVerbs
 
 if TYPE_CHECKING:
     from eth_typing import ChecksumAddress
@@ -69,8 +69,8 @@ class PlatformClient(
     @cached_property
     def web3(self) -> Web3:
         """The `Web3` that was given to `connect`, or a new one for the connection's first node."""
-        from rackstream.library.plain_web3.named_reverts import NamingWeb3
-        from rackstream.library.plain_web3.provider import provider_for
+        from rackstream.library.bridges.named_reverts import NamingWeb3
+        from rackstream.library.bridges.web3_provider import provider_for
 
         return self._web3 or NamingWeb3(provider_for(self._runner.connection.urls[0]))
 

@@ -1,1 +1,1 @@
-"""A reporter: collects GPU samples, agrees on metrics with its peers, posts them on chain."""
+"""Measures GPUs: agents sample them, reporters agree on each hour, and anybody can audit."""

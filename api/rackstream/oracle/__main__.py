@@ -12,7 +12,7 @@ The subcommands are:
 - `check` lists the problems that prevent a start, and exits with 1 if there are any (`preflight`).
 - `possession --operator ADDRESS` prints a signature by the reporter's key. The ReporterRegistry
   requires it as proof that the key belongs to this operator.
-- `worker` and `relay` run `oracle/worker.py` and `oracle/relay.py`.
+- `worker` and `relay` run `oracle/server/worker.py` and `oracle/server/relay.py`.
 """
 
 from __future__ import annotations
@@ -22,21 +22,26 @@ import gc
 import sys
 from argparse import ArgumentParser
 
+from rackstream.base.settings import OracleSettings, load
 from rackstream.chain import deployments
+from rackstream.domain.errors import ConfigurationError
 from rackstream.domain.signing.codec import parse_address, to_hex
 from rackstream.domain.signing.eip712 import reporter_registry_domain
 from rackstream.domain.telemetry.reports import possession_message
-from rackstream.errors import ConfigurationError
-from rackstream.oracle import preflight
+from rackstream.kit.service.command import exit_status, load_settings, service_parser
+from rackstream.kit.service.preflight import findings
+from rackstream.kit.service.web import request_log
+from rackstream.kit.service.web.server import listen, serve
 from rackstream.oracle.app import create_app
-from rackstream.oracle.assembly import load_accounts, load_archive, load_deployment, open_reporter
-from rackstream.oracle.relay import Relay, create_relay_app
-from rackstream.oracle.worker import IngestWorker, create_worker_app
-from rackstream.service.preflight import findings
-from rackstream.service.web import request_log
-from rackstream.service.web.server import listen, serve
-from rackstream.service_command import exit_status, load_settings, service_parser
-from rackstream.settings import OracleSettings, load
+from rackstream.oracle.server import preflight
+from rackstream.oracle.server.assembly import (
+    load_accounts,
+    load_archive,
+    load_deployment,
+    open_reporter,
+)
+from rackstream.oracle.server.relay import Relay, create_relay_app
+from rackstream.oracle.server.worker import IngestWorker, create_worker_app
 
 
 def main() -> int:

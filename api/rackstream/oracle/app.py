@@ -16,20 +16,20 @@ from typing import Final
 import structlog
 from fastapi import FastAPI
 
-from rackstream.concurrency import cancel
-from rackstream.errors import ConfigurationError
-from rackstream.oracle.assembly import open_reporter
-from rackstream.oracle.http.lease_routes import leases
-from rackstream.oracle.http.manifest_routes import manifests
-from rackstream.oracle.http.node_routes import nodes
-from rackstream.oracle.http.peer_routes import peers
-from rackstream.oracle.http.proof_routes import proofs
-from rackstream.oracle.http.routes import agents, clusters, operations
-from rackstream.oracle.http.sample_routes import BATCH_DEFINITIONS, samples
-from rackstream.oracle.http.shard_routes import shards
-from rackstream.oracle.reporter import Reporter
-from rackstream.service.web.application import make_app
-from rackstream.settings import OracleSettings, load
+from rackstream.base.concurrency import cancel
+from rackstream.base.settings import OracleSettings, load
+from rackstream.domain.errors import ConfigurationError
+from rackstream.kit.service.web.application import make_app
+from rackstream.oracle.server.assembly import open_reporter
+from rackstream.oracle.server.http.lease_routes import leases
+from rackstream.oracle.server.http.manifest_routes import manifests
+from rackstream.oracle.server.http.node_routes import nodes
+from rackstream.oracle.server.http.peer_routes import peers
+from rackstream.oracle.server.http.proof_routes import proofs
+from rackstream.oracle.server.http.routes import agents, clusters, operations
+from rackstream.oracle.server.http.sample_routes import BATCH_DEFINITIONS, samples
+from rackstream.oracle.server.http.shard_routes import shards
+from rackstream.oracle.server.reporter import Reporter
 
 _SERVED_ELSEWHERE = {
     "readings": "a reporter takes only signed samples. Post readings to an agent, or to the"

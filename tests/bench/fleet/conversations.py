@@ -11,7 +11,7 @@ from typing import Any
 
 import aiohttp
 
-from rackstream.recordings.request_trace import LlmRequest
+from rackstream.oracle.recordings.request_trace import LlmRequest
 from tests.bench.fleet.stand_in import WORD
 from tests.support.gateway.selling import MODEL
 

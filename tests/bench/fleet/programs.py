@@ -24,7 +24,7 @@ class SourceGateway(GatewayProcess):
     """A gateway that runs the source in its PYTHONPATH."""
 
     def _new(self) -> Program:
-        command = [python_for(self.environment["PYTHONPATH"]), "-m", "rackstream.gateway"]
+        command = [python_for(self.environment["PYTHONPATH"]), "-m", "rackstream", "gateway"]
         return Program("gateway", command, self.environment, self._log, is_ready=self._is_ready)
 
 

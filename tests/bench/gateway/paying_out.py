@@ -8,7 +8,7 @@ from dataclasses import dataclass
 
 import httpx
 
-from rackstream.dev.localnet.anvil import rpc
+from rackstream.simulate.localnet.anvil import rpc
 from tests.bench.gateway.official import ENDPOINT
 from tests.bench.gateway.scene import SIGNED_AHEAD_USD6, Scene, prompts
 from tests.bench.gateway.speed import STREAM

@@ -15,8 +15,8 @@ from pydantic_core import from_json
 from sqlalchemy import make_url
 
 from rackstream.domain.payments.receipts import Receipt
-from rackstream.recordings.files import load_llm_trace
-from rackstream.recordings.request_trace import LlmTrace
+from rackstream.oracle.recordings.files import load_llm_trace
+from rackstream.oracle.recordings.request_trace import LlmTrace
 from tests.bench.gateway.load import Answer, Job, Step
 from tests.bench.gateway.scene import CUSTOMERS, Scene, prompts
 from tests.support.gateway.selling import MODEL, until

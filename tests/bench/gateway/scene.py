@@ -16,18 +16,18 @@ from pathlib import Path
 
 import httpx
 
-from rackstream.clock import SystemClock
-from rackstream.dev.localnet.anvil import rpc
-from rackstream.dev.localnet.dev_accounts import Account
+from rackstream.base.clock import SystemClock
+from rackstream.base.store.embedded import EmbeddedPostgres
 from rackstream.domain.payments.eip3009 import Authorization, ExactPayment
 from rackstream.domain.payments.tokenizer import MESSAGE_TOKENS, PromptSource
 from rackstream.domain.payments.x402 import PAYMENT_SIGNATURE_HEADER, Offer, Payment, network_of
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.eip712 import Eip712Domain
+from rackstream.domain.types import LOCAL_CHAIN_ID, Digest
 from rackstream.kit.processes import Program, service_environment
-from rackstream.ngram.corpus import load_corpus
-from rackstream.store.embedded import EmbeddedPostgres
-from rackstream.types import LOCAL_CHAIN_ID, Digest
+from rackstream.sell.ngram.corpus import load_corpus
+from rackstream.simulate.localnet.anvil import rpc
+from rackstream.simulate.localnet.dev_accounts import Account
 from tests.bench.gateway import litellm_proxy
 from tests.bench.gateway.official import Settings
 from tests.support.gateway.selling import MODEL, USD, Customer, GatewayProcess, GatewaySetup

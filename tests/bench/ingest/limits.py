@@ -16,9 +16,9 @@ import numpy as np
 import psycopg
 from btclib_secp256k1 import recovery
 
+from rackstream.base.store.embedded import EmbeddedPostgres
 from rackstream.domain.signing.hash_arrays import keccak256_array
 from rackstream.domain.signing.hashing import keccak256
-from rackstream.store.embedded import EmbeddedPostgres
 from tests.bench.ingest.usage import cpu_seconds
 from tests.support.servers.ports import standing_ports
 

@@ -15,13 +15,13 @@ import aiohttp
 import psycopg
 from sqlalchemy import make_url
 
-from rackstream.dev.localnet import dev_accounts
+from rackstream.base.store.database import Database
+from rackstream.base.store.embedded import EmbeddedPostgres
 from rackstream.domain.signing.codec import parse_digest, to_hex
 from rackstream.domain.signing.merkle import verify_proof
-from rackstream.features.clusters import gpu_manifests
 from rackstream.kit.processes import Program
-from rackstream.store.database import Database
-from rackstream.store.embedded import EmbeddedPostgres
+from rackstream.own.clusters import gpu_manifests
+from rackstream.simulate.localnet import dev_accounts
 from tests.bench.ingest.site import END_MS, MINUTE_MS, NODE_GPUS, START_MS, Hour, Site, prepare
 from tests.bench.ingest.usage import cpu_seconds, peak_memory
 from tests.support.deployments.chain_state import make_chain_state

@@ -20,6 +20,7 @@ from typing import NamedTuple
 import numpy as np
 import psycopg
 
+from rackstream.base.store.samples.batches import INSERT_BLOCK
 from rackstream.domain.signing.codec import address_bytes
 from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.domain.signing.hashing import keccak256
@@ -30,8 +31,7 @@ from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
 from rackstream.domain.telemetry.packed_batches import unpack_batches
 from rackstream.domain.telemetry.samples import sign_batch
 from rackstream.domain.telemetry.sequences import Run, Sequences
-from rackstream.store.samples.batches import INSERT_BLOCK
-from rackstream.types import STILL_IN_SERVICE_MS
+from rackstream.domain.types import STILL_IN_SERVICE_MS
 from tests.support.measuring.reporting import CLUSTER, FIRST_EPOCH
 
 NODE_GPUS = 8

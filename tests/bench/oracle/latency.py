@@ -9,9 +9,9 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
 
-from rackstream.dev.localnet.anvil import rpc
 from rackstream.domain.telemetry.epochs import epoch_end
-from rackstream.types import Epoch
+from rackstream.domain.types import Epoch
+from rackstream.simulate.localnet.anvil import rpc
 from tests.bench.oracle.fleet import Fleet
 from tests.bench.oracle.scene import BATCHES, GPUS, RACKS
 from tests.support.measuring.reporting import ReporterNetwork, proposer

@@ -13,7 +13,7 @@ from rackstream.domain.signing.signatures import Signer
 from rackstream.domain.telemetry.epochs import epoch_end, epoch_start
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
 from rackstream.domain.telemetry.samples import Sample, SampleBatch, SignedBatch, sign_batch
-from rackstream.types import STILL_IN_SERVICE_MS, ClusterId, EnergySource, Epoch
+from rackstream.domain.types import STILL_IN_SERVICE_MS, ClusterId, EnergySource, Epoch
 from tests.support.contracts.bulk import live_clusters
 from tests.support.contracts.scenario import Scenario, default_spec
 from tests.support.deployments.chain_state import make_chain_state

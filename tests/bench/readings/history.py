@@ -1,19 +1,15 @@
-"""Builds ten clusters with a year of history, and saves the chain in a folder.
+"""Builds ten clusters with a year of history, on a node.
 
-Usage: `python -m tests.bench.readings.history FOLDER PORT`. Run it with the older of the compared
-releases, so that both know its contracts.
+Usage: `python -m tests.bench.readings.history FOLDER URL`. Run it with the older of the compared
+releases, so that both know its contracts. It may import only the package's public names.
 """
 
 from __future__ import annotations
 
 import sys
-import time
-from collections.abc import Iterator
-from contextlib import contextmanager
 from pathlib import Path
 
 import rackstream
-from rackstream.dev.localnet.anvil import Anvil
 from tests.support.features.crowd import crowd_of
 
 CLUSTERS = list(range(1, 11))
@@ -22,19 +18,6 @@ HOLDERS = 100
 
 INVESTOR = "TEST::1"
 MAKER = "TEST::2"
-STATE = "chain.json"
-
-
-@contextmanager
-def saved_chain(folder: Path, port: int) -> Iterator[Anvil]:
-    """Run the folder's chain. Only a checkpoint changes the folder."""
-    anvil = Anvil(port, folder / STATE, folder / "anvil.log", genesis_time=int(time.time()))
-    anvil.options = ("--prune-history", "500")
-    anvil.start()
-    try:
-        yield anvil
-    finally:
-        anvil.stop()
 
 
 def live_a_year(platform) -> None:
@@ -58,12 +41,6 @@ def live_a_year(platform) -> None:
         print(f"{days} more days", flush=True)
 
 
-def build(folder: Path, port: int) -> None:
-    with saved_chain(folder, port) as anvil:
-        with rackstream.local(folder, node=anvil.url, quiet=True) as platform:
-            live_a_year(platform)
-        anvil.checkpoint()
-
-
 if __name__ == "__main__":
-    build(Path(sys.argv[1]), int(sys.argv[2]))
+    with rackstream.local(Path(sys.argv[1]), node=sys.argv[2], quiet=True) as platform:
+        live_a_year(platform)

@@ -7,13 +7,13 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable
+from importlib import import_module
 from pathlib import Path
+from types import ModuleType
 
 import httpx
 
 import rackstream
-from rackstream.features.income.statement_file import read_statement
-from rackstream.tables.layout import Layout
 from tests.bench.readings.history import INVESTOR
 
 RESULT = Path("result.json")
@@ -42,8 +42,16 @@ def in_library(proxy_url: str) -> None:
         two_portfolios(platform.portfolio, proxy_url)
 
 
+def _module(ending: str) -> ModuleType:
+    """Import a module by the end of its path, because the compared releases differ in the rest."""
+    package = Path(rackstream.__file__).parent
+    (path,) = package.rglob(ending)
+    return import_module(".".join(path.relative_to(package.parent).with_suffix("").parts))
+
+
 def filtered_statement(name: str) -> None:
-    layout = Layout.parse("only=cluster=7")
+    read_statement = _module("income/statement_file.py").read_statement
+    layout = _module("tables/layout.py").Layout.parse("only=cluster=7")
     began = time.process_time()
     lines, _ = read_statement(Path(name), int(time.time()) // 86_400, layout)
     seconds = time.process_time() - began

@@ -15,13 +15,13 @@ from rackstream.chain.abi import contract_abi
 from rackstream.chain.batches import BatchingClient
 from rackstream.chain.contracts import ZERO_ADDRESS
 from rackstream.chain.views import Log
-from rackstream.features.share_loans.contract import LoanOffer
-from rackstream.web.overviews import CLUSTERS_A_PAGE
+from rackstream.host.web.overviews import CLUSTERS_A_PAGE
+from rackstream.invest.share_loans.contract import LoanOffer
 from tests.support.chain.node import Call
 from tests.support.contracts.scenario import SHARE, USD, Scenario, default_spec
 from tests.support.features.marketplace import Marketplace
 from tests.support.features.share_loans import DAY, lend_to_holder, loans_of, pass_days
-from tests.unit.index.conftest import earn
+from tests.unit.kit.index.conftest import earn
 
 CLUSTERS: Final = 1_000
 OFFERS: Final = 10_000

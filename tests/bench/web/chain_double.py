@@ -19,7 +19,7 @@ from aiohttp import web
 
 from rackstream.chain.abi import contract_abi
 from rackstream.domain.signing.codec import to_address, to_hex
-from rackstream.types import LOCAL_CHAIN_ID, Address
+from rackstream.domain.types import LOCAL_CHAIN_ID, Address
 
 EVENTS_A_BLOCK: Final = 20
 START: Final = 1_790_000_000

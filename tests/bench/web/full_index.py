@@ -15,10 +15,10 @@ from typing import Final
 
 import psycopg
 
+from rackstream.base.store.database import migrate
 from rackstream.chain.abi import contract_abi
 from rackstream.domain.signing.codec import to_address
-from rackstream.store.database import migrate
-from rackstream.types import Address
+from rackstream.domain.types import Address
 
 _HOURS: Final = 32 * 24
 _START: Final = 1_790_035_200

@@ -11,12 +11,12 @@ from pathlib import Path
 
 from fastapi import FastAPI
 
+from rackstream.base.settings import WebSettings
 from rackstream.chain import deployments
-from rackstream.index.chain_index import ChainIndex
-from rackstream.service.web.server import listen, serve
-from rackstream.settings import WebSettings
-from rackstream.types import LOCAL_CHAIN_ID
-from rackstream.web.app import create_app
+from rackstream.domain.types import LOCAL_CHAIN_ID
+from rackstream.host.web.app import create_app
+from rackstream.kit.index.chain_index import ChainIndex
+from rackstream.kit.service.web.server import listen, serve
 from tests.bench.web.busy_market import CopyingClient
 from tests.support.clock import ManualClock
 

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from rackstream.chain.record import local_urls
-from rackstream.features.shortcuts.hours import AGENT
+from rackstream.library.shortcuts.hours import AGENT
 from tests.e2e.advice.story import DAY
 
 REGISTRAR, SPONSOR, TRUSTEE, SUPPLIER, HOLDER, SMALL_HOLDER = (f"TEST::{n}" for n in range(6))

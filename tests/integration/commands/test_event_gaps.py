@@ -11,7 +11,7 @@ from rackstream.chain import deployments, log_reader, providers
 from rackstream.chain.contracts import totals
 from rackstream.chain.record.journal import Entry, TransactionJournal
 from rackstream.chain.scanning import event_cache
-from rackstream.types import LOCAL_CHAIN_ID
+from rackstream.domain.types import LOCAL_CHAIN_ID
 from tests.support.cli.terminal import Terminal
 from tests.support.features.marketplace import open_marketplace
 

@@ -150,7 +150,7 @@ def site(tmp_path: Path) -> Iterator[str]:
 def model_server(tmp_path: Path) -> Iterator[str]:
     (port,) = standing_ports(1)
     url = f"http://127.0.0.1:{port}"
-    command = [sys.executable, "-m", "rackstream.ngram"]
+    command = [sys.executable, "-m", "rackstream.sell.ngram"]
     environment = service_environment(RACKSTREAM_NGRAM_PORT=str(port))
     is_ready = partial(is_answering, f"{url}/health")
     program = ForkedProgram("ngram", command, environment, tmp_path / "ngram.log", is_ready)
@@ -187,7 +187,9 @@ def test_live_page__followed_on_another_chain__sells_and_can_be_joined(
 
         # A killed agent is restarted.
         children = psutil.Process(serve.pid).children()
-        next(process for process in children if "rackstream.agent" in process.cmdline()).kill()
+        next(
+            process for process in children if "rackstream.oracle.agent" in process.cmdline()
+        ).kill()
         first.printed(serve, "agent is running again")
 
         # A second operator joins the platform.

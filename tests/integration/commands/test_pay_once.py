@@ -11,7 +11,7 @@ import pytest
 from ape import chain
 
 from rackstream.chain.abi import contract_abi
-from rackstream.formatting import CENT, utc
+from rackstream.domain.formatting import CENT, utc
 from tests.support.contracts import raising
 from tests.support.contracts.reporters import BOND
 from tests.support.contracts.scenario import SHARE
@@ -19,8 +19,8 @@ from tests.support.deployments.fixtures import record, records, terminal  # noqa
 from tests.support.features.owners import days_later
 from tests.support.operating.faulty import Faulty
 from tests.support.search import DEEP, seeds
-from tests.unit.features.loans.conftest import borrowing, opened  # noqa: F401
-from tests.unit.features.reporters.test_reporters import key_options
+from tests.unit.finance.loans.conftest import borrowing, opened  # noqa: F401
+from tests.unit.oracle.reporters.test_reporters import key_options
 
 # ruff: noqa: F811
 

@@ -6,8 +6,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from rackstream.dev.localnet.dev_accounts import Account
-from rackstream.store.embedded import EmbeddedPostgres
+from rackstream.base.store.embedded import EmbeddedPostgres
+from rackstream.simulate.localnet.dev_accounts import Account
 from tests.support.gateway.odd_upstream import OddUpstream
 from tests.support.gateway.selling import GatewaySetup
 from tests.support.measuring.reporting import ChainState

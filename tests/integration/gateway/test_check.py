@@ -14,20 +14,20 @@ from typing import Any
 
 import pytest
 
+from rackstream.base.settings import ClockKind, GatewaySettings
+from rackstream.base.store.database import Database
+from rackstream.base.store.embedded import EmbeddedPostgres
 from rackstream.chain import deployments
 from rackstream.chain.deployments import Deployment
-from rackstream.dev.localnet.anvil import rpc
-from rackstream.dev.localnet.dev_accounts import Account
+from rackstream.domain.formatting import exact_dollars
 from rackstream.domain.payments.prices import Quote, SignedQuote, gateway_domain
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.hashing import keccak256
-from rackstream.formatting import exact_dollars
-from rackstream.gateway.preflight.checks import Setup, examine
-from rackstream.service.preflight.findings import Finding, Verdict
-from rackstream.settings import ClockKind, GatewaySettings
-from rackstream.store.database import Database
-from rackstream.store.embedded import EmbeddedPostgres
-from rackstream.types import LOCAL_CHAIN_ID, ClusterId
+from rackstream.domain.types import LOCAL_CHAIN_ID, ClusterId
+from rackstream.kit.service.preflight.findings import Finding, Verdict
+from rackstream.sell.gateway.preflight.checks import Setup, examine
+from rackstream.simulate.localnet.anvil import rpc
+from rackstream.simulate.localnet.dev_accounts import Account
 from tests.support.chain.own_node import older_usdc
 from tests.support.gateway.selling import (
     CEILING,
@@ -482,7 +482,7 @@ def run_check(environment: Mapping[str, str], **changes: str | None) -> tuple[in
     variables = dict(environment) | {name: v for name, v in changes.items() if v is not None}
     for name in (name for name, value in changes.items() if value is None):
         variables.pop(name, None)
-    done = run_forked("rackstream.gateway", "check", env=variables)
+    done = run_forked("rackstream.sell.gateway", "check", env=variables)
     assert ACCOUNT.key.hex() not in done.stdout + done.stderr
     return done.returncode, done.stdout
 

@@ -12,9 +12,9 @@ import pytest
 from rackstream.client import Client
 from rackstream.client.transport import AsyncPayingTransport, PayingTransport
 from rackstream.client.voucher_channel import Terms, VoucherChannel
+from rackstream.domain.errors import BadApiKey, SpendLimitReached
 from rackstream.domain.payments.api_key import ApiKey
-from rackstream.errors import BadApiKey, SpendLimitReached
-from rackstream.types import LOCAL_CHAIN_ID
+from rackstream.domain.types import LOCAL_CHAIN_ID
 from tests.support.gateway.selling import MODEL, USD, Customer, until
 
 QUESTION: list[Any] = [{"role": "user", "content": "What is a voucher?"}]

@@ -9,11 +9,11 @@ from functools import cached_property
 import httpx
 import pytest
 
+from rackstream.base.store.embedded import EmbeddedPostgres
 from rackstream.chain.abi import contract_abi
-from rackstream.dev.localnet.anvil import rpc
-from rackstream.dev.localnet.dev_accounts import Account
 from rackstream.domain.signing.codec import to_hex
-from rackstream.store.embedded import EmbeddedPostgres
+from rackstream.simulate.localnet.anvil import rpc
+from rackstream.simulate.localnet.dev_accounts import Account
 from tests.support.gateway.selling import MODEL, USD, Customer, GatewaySetup, unmined, until
 
 COLLIDING_SECRETS = (2**200 + 0x8514E, 2**200 + 0x11EA89)

@@ -12,8 +12,8 @@ from collections.abc import Iterator
 import httpx
 import pytest
 
-from rackstream.dev.localnet.anvil import rpc
-from rackstream.store.embedded import EmbeddedPostgres
+from rackstream.base.store.embedded import EmbeddedPostgres
+from rackstream.simulate.localnet.anvil import rpc
 from tests.support.gateway.selling import MODEL, USD, Customer, GatewaySetup, until
 from tests.support.measuring.reporting import ChainState
 

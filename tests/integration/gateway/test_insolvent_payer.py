@@ -11,8 +11,8 @@ from decimal import Decimal
 
 import httpx
 
-from rackstream.dev.localnet.dev_accounts import Account
-from rackstream.hosting.checks import machine
+from rackstream.host.machine.checks import machine
+from rackstream.simulate.localnet.dev_accounts import Account
 from tests.support.gateway.odd_upstream import OddUpstream
 from tests.support.gateway.selling import MODEL, USD, Customer, balance_of, take_all, until
 

@@ -8,14 +8,14 @@ from concurrent.futures import Future, ThreadPoolExecutor
 import httpx
 import pytest
 
+from rackstream.base.store.embedded import EmbeddedPostgres
 from rackstream.client.transport import PayingTransport
 from rackstream.client.voucher_channel import Terms, VoucherChannel
-from rackstream.dev.localnet.anvil import rpc
-from rackstream.dev.localnet.dev_accounts import Account
 from rackstream.domain.payments.vouchers import Lock
 from rackstream.domain.payments.x402 import Payment, PaymentRequired
-from rackstream.store.embedded import EmbeddedPostgres
-from rackstream.types import LOCAL_CHAIN_ID
+from rackstream.domain.types import LOCAL_CHAIN_ID
+from rackstream.simulate.localnet.anvil import rpc
+from rackstream.simulate.localnet.dev_accounts import Account
 from tests.support.gateway.selling import (
     MODEL,
     USD,

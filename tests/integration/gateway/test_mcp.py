@@ -7,7 +7,7 @@ import re
 import sys
 from typing import Any
 
-from rackstream.formatting import exact_dollars
+from rackstream.domain.formatting import exact_dollars
 from tests.support.gateway.selling import MODEL, USD, until
 
 

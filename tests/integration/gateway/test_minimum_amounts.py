@@ -7,11 +7,11 @@ from collections.abc import Iterator
 import httpx
 import pytest
 
-from rackstream.dev.localnet.anvil import rpc
-from rackstream.dev.localnet.dev_accounts import Account
+from rackstream.base.store.embedded import EmbeddedPostgres
 from rackstream.domain.payments.x402 import PaymentRequired
-from rackstream.gateway.billing.minimum_amounts import collection_gas
-from rackstream.store.embedded import EmbeddedPostgres
+from rackstream.sell.gateway.billing.minimum_amounts import collection_gas
+from rackstream.simulate.localnet.anvil import rpc
+from rackstream.simulate.localnet.dev_accounts import Account
 from tests.support.gateway.selling import MODEL, USD, Customer, GatewaySetup, until
 
 MAX_WAIT_SECONDS = 600

@@ -14,7 +14,7 @@ import tiktoken
 from openai import NotFoundError
 from pydantic import SecretStr
 
-from rackstream.store.embedded import EmbeddedPostgres
+from rackstream.base.store.embedded import EmbeddedPostgres
 from tests.support.gateway.model_servers import ModelServer, Vllm
 from tests.support.gateway.selling import FLOOR, MODEL, USD, Customer, GatewaySetup
 from tests.support.measuring.reporting import ChainState

@@ -10,14 +10,14 @@ import httpx
 import pytest
 
 from rackstream.chain.abi import contract_abi
-from rackstream.dev.localnet.anvil import RpcRefused, rpc
 from rackstream.domain.payments.prices import gateway_domain
 from rackstream.domain.payments.receipts import Receipt
 from rackstream.domain.payments.x402 import PaymentRequired, PaymentResponse
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.merkle import verify_proof
 from rackstream.domain.signing.signatures import recover
-from rackstream.types import LOCAL_CHAIN_ID, Digest
+from rackstream.domain.types import LOCAL_CHAIN_ID, Digest
+from rackstream.simulate.localnet.anvil import RpcRefused, rpc
 from tests.support.gateway.selling import FLOOR, MODEL, USD, GatewaySetup, until
 
 ASKED = {

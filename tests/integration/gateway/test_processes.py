@@ -10,12 +10,12 @@ import httpx
 import psycopg
 import pytest
 
-from rackstream.dev.localnet.anvil import rpc
+from rackstream.base.store.processes import partition_of
 from rackstream.domain.payments.eip3009 import Authorization, ExactPayment
 from rackstream.domain.payments.x402 import Payment, PaymentRequired
 from rackstream.domain.signing.eip712 import Eip712Domain
-from rackstream.store.processes import partition_of
-from rackstream.types import LOCAL_CHAIN_ID, Digest
+from rackstream.domain.types import LOCAL_CHAIN_ID, Digest
+from rackstream.simulate.localnet.anvil import rpc
 from tests.integration.gateway.test_faults import answer_text, assert_receipts_cover_answers
 from tests.support.gateway.selling import MODEL, USD, GatewaySetup, balance_of, until
 

@@ -8,8 +8,8 @@ from collections.abc import Iterator
 import httpx
 import pytest
 
-from rackstream.dev.localnet.dev_accounts import Account
-from rackstream.store.embedded import EmbeddedPostgres
+from rackstream.base.store.embedded import EmbeddedPostgres
+from rackstream.simulate.localnet.dev_accounts import Account
 from tests.support.gateway.selling import MODEL, USD, GatewaySetup
 
 FLOODING_IP, OTHER_IP, AUDITOR_IP = "127.0.0.2", "127.0.0.3", "127.0.0.4"

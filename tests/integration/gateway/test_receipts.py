@@ -15,12 +15,12 @@ from rackstream.client import Client
 from rackstream.client.__main__ import main
 from rackstream.client.receipts import receipts
 from rackstream.client.voucher_channel import Terms
-from rackstream.dev.localnet.anvil import rpc
 from rackstream.domain.payments.api_key import ApiKey
 from rackstream.domain.payments.published_batches import BatchSummary, PublishedBatch
-from rackstream.hosting.keystores import ensure_key
+from rackstream.domain.types import LOCAL_CHAIN_ID
+from rackstream.host.machine.keystores import ensure_key
 from rackstream.kit.cli import profiles
-from rackstream.types import LOCAL_CHAIN_ID
+from rackstream.simulate.localnet.anvil import rpc
 from tests.support.gateway.examples import BATCHES, run_example
 from tests.support.gateway.selling import FOREVER, MODEL, USD, Customer, until
 from tests.support.servers.forked import run_forked

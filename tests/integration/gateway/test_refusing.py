@@ -3,10 +3,10 @@
 import httpx
 import pytest
 
-from rackstream.dev.localnet.anvil import rpc
 from rackstream.domain.payments.x402 import Payment
+from rackstream.domain.types import DAY_SECONDS
 from rackstream.kit.processes import ProcessFailure
-from rackstream.types import DAY_SECONDS
+from rackstream.simulate.localnet.anvil import rpc
 from tests.integration.gateway.test_processes import REQUEST, exact_offer, pay_by_x402
 from tests.support.gateway.selling import USD, GatewaySetup, balance_of, until
 

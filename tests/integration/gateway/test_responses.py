@@ -11,7 +11,7 @@ import httpx
 import pytest
 from openai import OpenAI
 
-from rackstream.store.embedded import EmbeddedPostgres
+from rackstream.base.store.embedded import EmbeddedPostgres
 from tests.support.gateway.model_servers import End, ModelServer, Vllm
 from tests.support.gateway.selling import FLOOR, MODEL, USD, GatewaySetup
 from tests.support.measuring.reporting import ChainState

@@ -14,10 +14,7 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import TestServer
 
-from rackstream.audit.checks.finding import Outcome
-from rackstream.audit.checks.models import ModelCheck
-from rackstream.audit.checks.receipt_source import ReceiptSource
-from rackstream.audit.system_audit import receipt_domain
+from rackstream.base.store.embedded import EmbeddedPostgres
 from rackstream.chain.client import ChainClient
 from rackstream.chain.platform import Platform
 from rackstream.domain.payments.model_statement import (
@@ -27,9 +24,12 @@ from rackstream.domain.payments.model_statement import (
 )
 from rackstream.domain.payments.prices import gateway_domain
 from rackstream.domain.revenue.payment_trace import Place
-from rackstream.features.payments.receipts import fetch_receipt
-from rackstream.store.embedded import EmbeddedPostgres
-from rackstream.types import LOCAL_CHAIN_ID
+from rackstream.domain.types import LOCAL_CHAIN_ID
+from rackstream.oracle.audit.checks.finding import Outcome
+from rackstream.oracle.audit.checks.models import ModelCheck
+from rackstream.oracle.audit.checks.receipt_source import ReceiptSource
+from rackstream.oracle.audit.system_audit import receipt_domain
+from rackstream.sell.payments.receipts import fetch_receipt
 from tests.integration.gateway.test_trace import buy_chat, trace_payment
 from tests.support.gateway.receipts import amount_in
 from tests.support.gateway.selling import (
@@ -42,7 +42,7 @@ from tests.support.gateway.selling import (
     until,
 )
 from tests.support.measuring.reporting import CLUSTER, ChainState
-from tests.unit.gateway.test_weights import FILE, OTHER, REVISION, shown
+from tests.unit.sell.gateway.test_weights import FILE, OTHER, REVISION, shown
 
 ROYALTY_BPS = 733
 

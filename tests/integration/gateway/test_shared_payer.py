@@ -7,10 +7,10 @@ from collections.abc import Iterator
 import httpx
 import pytest
 
-from rackstream.dev.localnet.anvil import rpc
-from rackstream.dev.localnet.dev_accounts import Account
+from rackstream.base.store.embedded import EmbeddedPostgres
 from rackstream.domain.payments.x402 import PaymentRequired
-from rackstream.store.embedded import EmbeddedPostgres
+from rackstream.simulate.localnet.anvil import rpc
+from rackstream.simulate.localnet.dev_accounts import Account
 from tests.support.gateway.selling import MODEL, USD, Customer, GatewaySetup, unmined, until
 
 RIVAL = Account(29, "rival")

@@ -9,23 +9,23 @@ from typing import Any
 import pytest
 from openpyxl import load_workbook
 
+from rackstream.base.store.embedded import EmbeddedPostgres
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts.totals import MissingEvents
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Log
-from rackstream.dev.localnet import dev_accounts
-from rackstream.dev.localnet.anvil import rpc
-from rackstream.errors import NotFound
-from rackstream.statement.income_statement import (
+from rackstream.domain.errors import NotFound
+from rackstream.domain.types import LOCAL_CHAIN_ID, Address
+from rackstream.invest.statement.income_statement import (
     IncomeStatement,
     PaymentKind,
     Source,
     Year,
     parse_zone,
 )
-from rackstream.statement.reader import StatementReader
-from rackstream.store.embedded import EmbeddedPostgres
-from rackstream.types import LOCAL_CHAIN_ID, Address
+from rackstream.invest.statement.reader import StatementReader
+from rackstream.simulate.localnet import dev_accounts
+from rackstream.simulate.localnet.anvil import rpc
 from tests.support.gateway.selling import USD, GatewaySetup
 from tests.support.measuring.reporting import CLUSTER, ChainState
 from tests.support.servers.forked import run_forked

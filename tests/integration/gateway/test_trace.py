@@ -7,14 +7,14 @@ from fractions import Fraction
 
 import httpx
 
-from rackstream.audit.payment_tracer import PaymentTracer
 from rackstream.chain.client import ChainClient
 from rackstream.chain.platform import Platform
-from rackstream.dev.localnet import dev_accounts
-from rackstream.dev.localnet.anvil import rpc
 from rackstream.domain.revenue.payment_trace import Event, PaymentTrace, Place, ProvenReceipt
-from rackstream.features.payments.receipts import fetch_receipt
-from rackstream.types import LOCAL_CHAIN_ID, Address
+from rackstream.domain.types import LOCAL_CHAIN_ID, Address
+from rackstream.oracle.audit.payment_tracer import PaymentTracer
+from rackstream.sell.payments.receipts import fetch_receipt
+from rackstream.simulate.localnet import dev_accounts
+from rackstream.simulate.localnet.anvil import rpc
 from tests.support.gateway.receipts import amount_in
 from tests.support.gateway.selling import MODEL, USD, Customer, GatewaySetup, until
 from tests.support.measuring.reporting import CLUSTER

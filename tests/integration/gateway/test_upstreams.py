@@ -11,8 +11,8 @@ from typing import Any
 import httpx
 import pytest
 
+from rackstream.base.store.embedded import EmbeddedPostgres
 from rackstream.domain.payments.tokenizer import count_tokens
-from rackstream.store.embedded import EmbeddedPostgres
 from tests.support.gateway.odd_upstream import TEXT, OddUpstream
 from tests.support.gateway.selling import FLOOR, MODEL, USD, Customer, GatewaySetup, until
 from tests.support.measuring.reporting import ChainState

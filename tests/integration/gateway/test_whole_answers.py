@@ -18,8 +18,8 @@ from x402.http.clients import x402HttpxClient
 from x402.mechanisms.evm.exact import register_exact_evm_client
 
 from rackstream.client import AsyncPayingTransport, Client
-from rackstream.dev.localnet.anvil import rpc
-from rackstream.errors import SpendLimitReached
+from rackstream.domain.errors import SpendLimitReached
+from rackstream.simulate.localnet.anvil import rpc
 from tests.support.gateway.odd_upstream import LONG_TOKENS
 from tests.support.gateway.selling import MODEL, USD, GatewaySetup, until
 

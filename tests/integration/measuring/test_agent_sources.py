@@ -6,22 +6,22 @@ from types import SimpleNamespace
 import httpx
 import pytest
 
-from rackstream.agent.sources.amd import parse_amd
-from rackstream.agent.sources.dcgm import parse_dcgm
-from rackstream.agent.sources.exporter import ExporterMeter
-from rackstream.agent.sources.live import LiveSource
-from rackstream.agent.sources.nvml import NvmlMeter
-from rackstream.agent.sources.posts import PostedGpu
-from rackstream.agent.sources.prometheus import MAX_AGE_SECONDS, PrometheusMeter
-from rackstream.agent.sources.push import PushSource
+from rackstream.domain.errors import SourceUnavailable
 from rackstream.domain.telemetry.figures import floor_totals, total
 from rackstream.domain.telemetry.rules import RULES
-from rackstream.errors import SourceUnavailable
-from rackstream.recordings.prometheus import Prometheus
+from rackstream.oracle.agent.sources.amd import parse_amd
+from rackstream.oracle.agent.sources.dcgm import parse_dcgm
+from rackstream.oracle.agent.sources.exporter import ExporterMeter
+from rackstream.oracle.agent.sources.live import LiveSource
+from rackstream.oracle.agent.sources.nvml import NvmlMeter
+from rackstream.oracle.agent.sources.posts import PostedGpu
+from rackstream.oracle.agent.sources.prometheus import MAX_AGE_SECONDS, PrometheusMeter
+from rackstream.oracle.agent.sources.push import PushSource
+from rackstream.oracle.recordings.prometheus import Prometheus
 from tests.integration.measuring import exporters
 from tests.integration.measuring.truth import IS_LONG, Metrics, Truth, seeds, unix
 from tests.support.measuring.prometheus import backfill, line, prometheus
-from tests.unit.agent.nvml_stand_in import Gpu, NvmlStandIn, lost
+from tests.unit.oracle.agent.nvml_stand_in import Gpu, NvmlStandIn, lost
 
 INTERVAL_MS = 60_000
 

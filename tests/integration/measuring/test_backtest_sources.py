@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 import pytest
 
 import rackstream
-from rackstream.backtesting import prometheus_history
+from rackstream.simulate.backtesting import prometheus_history
 from tests.integration.measuring import exporters
 from tests.integration.measuring.truth import GPUS, IS_LONG, Metrics, Truth, seeds, unix
 from tests.support.measuring.prometheus import backfill, cluster_file, line, prometheus

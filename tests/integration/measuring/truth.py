@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 import numpy as np
 
-from rackstream.formatting import parse_utc
+from rackstream.domain.formatting import parse_utc
 
 IS_LONG = "RACKSTREAM_MEASURING_SEED" in os.environ
 _FIRST_SEED = int(os.environ.get("RACKSTREAM_MEASURING_SEED", 1))

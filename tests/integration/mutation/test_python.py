@@ -20,7 +20,7 @@ from tests.mutation.unreached import unreached_guards
 from tests.mutation.workspace import Workspace
 
 PLANS = Source(
-    "api/rackstream/features/till/plans.py",
+    "api/rackstream/own/till/plans.py",
     """from functools import lru_cache
 
 FEE = (
@@ -40,9 +40,9 @@ FILES = {
     PLANS.path: PLANS.content,
     "api/rackstream/__init__.py": b"",
     "pyproject.toml": b"[tool.pytest.ini_options]\n[tool.coverage.run]\nsource = ['api']\n",
-    "tests/unit/features/till/test_plans.py": b"""
+    "tests/unit/own/till/test_plans.py": b"""
 import pytest
-from rackstream.features.till.plans import pay
+from rackstream.own.till.plans import pay
 
 @pytest.fixture(scope="module")
 def paid():
@@ -55,7 +55,7 @@ def test_pay__ten__takes_the_fee(paid):
     assert paid == 8
 """,
     "tests/e2e/test_deal.py": b"""
-from rackstream.features.till.plans import pay
+from rackstream.own.till.plans import pay
 
 def test_deal__the_largest_payment__is_accepted():
     assert pay(100) == 98

@@ -13,9 +13,9 @@ import httpx
 import pytest
 
 from rackstream.domain.payments.prices import Quote, SignedQuote, gateway_domain
-from rackstream.fleet import fleet_file
-from rackstream.fleet.model_servers import ModelServer, discover
-from rackstream.types import LOCAL_CHAIN_ID
+from rackstream.domain.types import LOCAL_CHAIN_ID
+from rackstream.sell.fleet import fleet_file
+from rackstream.sell.fleet.model_servers import ModelServer, discover
 from tests.support.gateway.model_servers import installed_servers
 from tests.support.gateway.selling import (
     FLOOR,

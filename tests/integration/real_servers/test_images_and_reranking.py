@@ -17,7 +17,7 @@ from x402.mechanisms.evm import EthAccountSigner
 from x402.mechanisms.evm.exact import register_exact_evm_client
 
 from rackstream.domain.payments.x402 import PaymentRequired
-from rackstream.gateway.inference.request import Endpoint
+from rackstream.sell.gateway.inference.request import Endpoint
 from tests.integration.real_servers.test_real_servers import (
     QUESTION,
     charged_tokens,

@@ -17,9 +17,9 @@ from rackstream.chain.platform import Platform
 from rackstream.chain.record.directory import Directory
 from rackstream.domain.payments.prices import Price
 from rackstream.domain.payments.x402 import PaymentRequired
-from rackstream.features.income.reader import newest_block
-from rackstream.features.sales.reader import SalesReader
-from rackstream.types import LOCAL_CHAIN_ID
+from rackstream.domain.types import LOCAL_CHAIN_ID
+from rackstream.own.income.reader import newest_block
+from rackstream.sell.sales.reader import SalesReader
 from tests.integration.real_servers.conftest import CACHED_PRICE, OLLAMA_CONTEXT
 from tests.support.gateway.selling import FLOOR, until
 from tests.support.measuring.reporting import CLUSTER

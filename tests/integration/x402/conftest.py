@@ -5,9 +5,9 @@ from collections.abc import AsyncIterator, Iterator
 
 import pytest
 
+from rackstream.base.store.database import Database
+from rackstream.base.store.embedded import EmbeddedPostgres
 from rackstream.chain.client import ChainClient
-from rackstream.store.database import Database
-from rackstream.store.embedded import EmbeddedPostgres
 from tests.support.chain.own_node import Node
 from tests.support.gateway.odd_upstream import OddUpstream
 from tests.support.gateway.selling import GatewayProcess

@@ -12,13 +12,13 @@ import httpx
 import pytest
 from eth_account import Account
 
+from rackstream.base.store.x402_payments import PaymentState
+from rackstream.domain.errors import PaymentRefused
 from rackstream.domain.payments.vouchers import Voucher, payments_domain
 from rackstream.domain.payments.x402 import Offer, Payment, network_of
 from rackstream.domain.signing.codec import parse_address
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.domain.signing.signatures import Signer
-from rackstream.errors import PaymentRefused
-from rackstream.store.x402_payments import PaymentState
 from tests.support.gateway.selling import GatewayProcess
 from tests.support.gateway.x402_chain import (
     CHAIN_ID,

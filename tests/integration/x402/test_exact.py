@@ -13,16 +13,16 @@ from eth_account import Account
 from sqlalchemy import text
 from x402.mechanisms.evm.constants import ERC6492_MAGIC_VALUE, ERR_UNDEPLOYED_SMART_WALLET
 
+from rackstream.base.store.journal import JournalEntry, StoredReceipt
+from rackstream.base.store.x402_payments import PaymentState
+from rackstream.domain.errors import ChainUnavailable, PaymentRefused
 from rackstream.domain.payments.eip3009 import Authorization, ExactPayment
 from rackstream.domain.payments.receipts import NOBODY
 from rackstream.domain.payments.work import Work
 from rackstream.domain.payments.x402 import Offer, Payment
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.hashing import keccak256
-from rackstream.errors import ChainUnavailable, PaymentRefused
-from rackstream.store.journal import JournalEntry, StoredReceipt
-from rackstream.store.x402_payments import PaymentState
-from rackstream.types import Signature
+from rackstream.domain.types import Signature
 from tests.integration.x402.payments import (
     cancel,
     new_payment,

@@ -12,6 +12,9 @@ import pytest
 from eth_account import Account
 from sqlalchemy import text
 
+from rackstream.base.store.journal import JournalEntry, StoredReceipt
+from rackstream.base.store.x402_payments import PaymentState
+from rackstream.domain.errors import PaymentRefused
 from rackstream.domain.payments.eip3009 import Authorization, ExactPayment
 from rackstream.domain.payments.receipts import NOBODY
 from rackstream.domain.payments.work import Work
@@ -19,11 +22,8 @@ from rackstream.domain.payments.x402 import Payment
 from rackstream.domain.signing.codec import parse_address
 from rackstream.domain.signing.eip712 import address_word
 from rackstream.domain.signing.hashing import keccak256
-from rackstream.errors import PaymentRefused
-from rackstream.gateway.x402 import exact_scheme
-from rackstream.store.journal import JournalEntry, StoredReceipt
-from rackstream.store.x402_payments import PaymentState
-from rackstream.types import Signature
+from rackstream.domain.types import Signature
+from rackstream.sell.gateway.x402 import exact_scheme
 from tests.integration.x402.payments import (
     cancel,
     new_payment,

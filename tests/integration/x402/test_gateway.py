@@ -32,7 +32,7 @@ from rackstream.domain.payments.x402 import (
 )
 from rackstream.domain.signing.codec import parse_address, to_hex
 from rackstream.domain.signing.merkle import verify_proof
-from rackstream.types import Address, Digest
+from rackstream.domain.types import Address, Digest
 from tests.support.gateway.x402_chain import CHAIN_ID, PAYER, ROYALTY_BPS, Market
 from tests.support.gateway.x402_gateway import (
     ODD_MODEL,

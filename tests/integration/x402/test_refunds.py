@@ -12,13 +12,13 @@ from typing import Any
 import httpx
 import pytest
 
+from rackstream.base.store.embedded import EmbeddedPostgres
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import InferencePayments, Stablecoin, Waterfall, X402Settler
 from rackstream.domain.payments.eip3009 import ExactPayment
 from rackstream.domain.payments.x402 import PAYMENT_RESPONSE_HEADER, Payment, PaymentResponse
 from rackstream.domain.signing.codec import parse_address, to_hex
 from rackstream.domain.signing.eip712 import address_word
-from rackstream.store.embedded import EmbeddedPostgres
 from tests.support.gateway.selling import GatewayProcess, until
 from tests.support.gateway.x402_chain import GATEWAY, PAYER, USDC, Market
 from tests.support.gateway.x402_gateway import (

@@ -11,12 +11,12 @@ from typing import Any
 import httpx
 import pytest
 
-from rackstream.audit.payment_tracer import PaymentTracer
+from rackstream.base.store.embedded import EmbeddedPostgres
 from rackstream.chain.contracts import Waterfall
 from rackstream.chain.platform import Platform
 from rackstream.domain.revenue.payment_trace import ProvenReceipt
-from rackstream.features.payments.receipts import fetch_receipt
-from rackstream.store.embedded import EmbeddedPostgres
+from rackstream.oracle.audit.payment_tracer import PaymentTracer
+from rackstream.sell.payments.receipts import fetch_receipt
 from tests.support.gateway.selling import GatewayProcess
 from tests.support.gateway.x402_chain import PAYER, USDC, Market
 from tests.support.gateway.x402_gateway import (

@@ -13,9 +13,9 @@ from ape.logging import LogLevel, logger
 
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import ContractRecord
-from rackstream.deployment.ape_project import configure
-from rackstream.deployment.network import connected_chain_id, node_url
-from rackstream.types import Address
+from rackstream.domain.types import Address
+from rackstream.kit.deployment.ape_project import configure
+from rackstream.kit.deployment.network import connected_chain_id, node_url
 
 
 @contextmanager

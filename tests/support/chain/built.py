@@ -20,7 +20,7 @@ from ethpm_types import ContractType
 
 from rackstream.chain import contract_releases
 from rackstream.chain.record import release_sources
-from rackstream.deployment import contract_build
+from rackstream.kit.deployment import contract_build
 from tests.support.chain.containers import containers as of_release
 
 

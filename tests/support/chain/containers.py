@@ -11,9 +11,9 @@ from ethpm_types import ContractType
 
 from rackstream.chain import contract_releases
 from rackstream.chain.contract_releases import Release
-from rackstream.deployment import contract_build
-from rackstream.deployment.artifacts import current
 from rackstream.domain.signing.codec import to_hex
+from rackstream.kit.deployment import contract_build
+from rackstream.kit.deployment.artifacts import current
 
 
 def container(name: str, release: Release) -> Any:

@@ -11,7 +11,7 @@ from tempfile import TemporaryDirectory
 import httpx
 
 from rackstream.domain.signing.hashing import keccak256
-from rackstream.types import LOCAL_CHAIN_ID
+from rackstream.domain.types import LOCAL_CHAIN_ID
 from tests.support.servers.ports import standing_ports
 
 # Code that returns, or reverts with, what it was called with: calldatacopy, then return or revert.

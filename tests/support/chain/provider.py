@@ -9,7 +9,7 @@ from typing import Any
 
 from aiohttp import web
 
-from rackstream.types import LOCAL_CHAIN_ID
+from rackstream.domain.types import LOCAL_CHAIN_ID
 
 HOST = "127.0.0.1"
 CONTRACT = "0x" + "c0" * 20

@@ -13,7 +13,7 @@ from urllib.parse import urlsplit
 
 from hexbytes import HexBytes
 
-from rackstream.deadline import Deadline
+from rackstream.base.deadline import Deadline
 
 SECONDS_TO_ANSWER: Final = 120
 _SECONDS_TO_MINE: Final = 2

@@ -19,7 +19,7 @@ import psutil
 import pytest
 
 import rackstream
-from rackstream.errors import RackstreamError
+from rackstream.domain.errors import RackstreamError
 
 CALLS = 60
 WATCHDOG_SECONDS = 60

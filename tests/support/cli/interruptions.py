@@ -12,7 +12,7 @@ from ape.contracts import ContractInstance
 from rackstream.chain.client import ChainClient
 from rackstream.chain.plan import Step
 from rackstream.chain.signer import AccountSigner
-from rackstream.errors import ChainError
+from rackstream.domain.errors import ChainError
 
 
 @contextmanager

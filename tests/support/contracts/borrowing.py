@@ -10,8 +10,8 @@ from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
 from rackstream.chain.deployments import ContractRecord, Deployment
-from rackstream.features.offerings.reader.offerings import SPARE_SYMBOL
-from rackstream.types import Address
+from rackstream.domain.types import Address
+from rackstream.finance.offerings.reader.offerings import SPARE_SYMBOL
 from tests.support.chain.containers import container
 from tests.support.contracts.financing_contracts import with_any_payment
 from tests.support.contracts.oracle import ReporterGroup

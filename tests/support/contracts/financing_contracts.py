@@ -9,7 +9,7 @@ from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
 from rackstream.chain.deployments import OFFERING
-from rackstream.features.clusters.offering_terms import ANY_PAYMENT_BPS
+from rackstream.own.clusters.offering_terms import ANY_PAYMENT_BPS
 from tests.support.chain.containers import container
 from tests.support.contracts.system import System, instance
 from tests.support.deployments.record import Record

@@ -13,8 +13,8 @@ from eth_utils.crypto import keccak
 
 from rackstream.chain.contract_releases import Release
 from rackstream.chain.deployments import OFFERING, SHARE, not_deployed
-from rackstream.deployment.artifacts import current
-from rackstream.deployment.network import connected_chain_id
+from rackstream.kit.deployment.artifacts import current
+from rackstream.kit.deployment.network import connected_chain_id
 from tests.support.chain.containers import container
 
 

@@ -7,13 +7,13 @@ from pathlib import Path
 
 from rackstream.chain import deployments
 from rackstream.chain.deployments import ContractRecord, Deployment
-from rackstream.dev.localnet import dev_accounts
-from rackstream.dev.localnet.anvil import Anvil, rpc
-from rackstream.dev.localnet.dev_accounts import Account
 from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.domain.telemetry.rules import NEW_SWITCH_OVERS
-from rackstream.features.platform.rollout import RoleHolders
-from rackstream.types import LOCAL_CHAIN_ID, Address, ClusterId
+from rackstream.domain.types import LOCAL_CHAIN_ID, Address, ClusterId
+from rackstream.own.platform.rollout import RoleHolders
+from rackstream.simulate.localnet import dev_accounts
+from rackstream.simulate.localnet.anvil import Anvil, rpc
+from rackstream.simulate.localnet.dev_accounts import Account
 from tests.support.chain.ape_chain import connected
 from tests.support.contracts.scenario import SHARE, Scenario
 from tests.support.deployments import reporter_setup

@@ -16,10 +16,10 @@ def main(url: str) -> None:
     with connected(url):
         from ape import accounts
 
-        from rackstream.deployment import contract_build
-        from rackstream.features.clusters.cluster_file import ClusterFile
-        from rackstream.features.clusters.plans import register
-        from rackstream.features.platform.rollout import RoleHolders
+        from rackstream.kit.deployment import contract_build
+        from rackstream.own.clusters.cluster_file import ClusterFile
+        from rackstream.own.clusters.plans import register
+        from rackstream.own.platform.rollout import RoleHolders
         from tests.support.deployments.record import Record, roll_out
 
         assert not contract_build.is_checkout()

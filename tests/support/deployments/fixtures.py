@@ -13,7 +13,7 @@ from eth_account.signers.local import LocalAccount
 from rackstream.domain.payments.prices import gateway_domain
 from rackstream.domain.revenue.payment_trace import ProvenReceipt
 from rackstream.domain.signing.signatures import Signer
-from rackstream.types import Address
+from rackstream.domain.types import Address
 from tests.support.cli.terminal import Terminal
 from tests.support.contracts import x402
 from tests.support.contracts.oracle import let_name_reporters

@@ -1,8 +1,8 @@
 """The income feature for tests that hold a `Record`."""
 
-from rackstream.audit.revenue_auditor import RevenueAuditor
 from rackstream.cli.cluster_revenue import HOURS_SHOWN
-from rackstream.features.income.plans.waterfall import plan_distribution, plan_payment
+from rackstream.oracle.audit.revenue_auditor import RevenueAuditor
+from rackstream.own.income.plans.waterfall import plan_distribution, plan_payment
 
 
 def pay_and_distribute(record, cluster_id, usd6, customer):

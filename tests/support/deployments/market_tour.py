@@ -13,10 +13,10 @@ from ape import accounts, chain, networks
 from ape.api import AccountAPI
 
 from rackstream.chain.contracts import ZERO_ADDRESS
-from rackstream.deployment import ape_project
-from rackstream.deployment.network import connected_chain_id
 from rackstream.domain.leases.lease_statement import LeaseStatement, leases_domain
-from rackstream.features.platform.rollout import RoleHolders
+from rackstream.kit.deployment import ape_project
+from rackstream.kit.deployment.network import connected_chain_id
+from rackstream.own.platform.rollout import RoleHolders
 from tests.support.chain.ape_chain import newest_time
 from tests.support.contracts.oracle import let_name_reporters, reporter_keys
 from tests.support.contracts.scenario import EPOCH_SECONDS, SHARE, USD, Scenario

@@ -8,9 +8,9 @@ from ape import accounts
 from ape.api import AccountAPI
 
 from rackstream.chain.contracts import ZERO_ADDRESS
-from rackstream.dev.localnet.dev_accounts import Account
 from rackstream.domain.signing.signatures import Signer
-from rackstream.types import Digest
+from rackstream.domain.types import Digest
+from rackstream.simulate.localnet.dev_accounts import Account
 from tests.support.contracts.system import System
 
 

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from ape.api import AccountAPI
 
-from rackstream.features.platform.rollout import RoleHolders
+from rackstream.own.platform.rollout import RoleHolders
 from tests.support.chain.isolation import restored_chain
 from tests.support.contracts.system import System
 from tests.support.deployments.record import roll_out

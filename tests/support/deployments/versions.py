@@ -14,7 +14,7 @@ import pytest
 from rackstream.chain import abi, contract_releases
 from rackstream.chain.contract_releases import Release, load, render
 from rackstream.chain.deployments import MARKET, Deployment
-from rackstream.deployment import artifacts, contract_build
+from rackstream.kit.deployment import artifacts, contract_build
 from tests.support.chain import containers
 
 _SOURCES_HASH = re.compile(rb"(?<=ipfsX\x22\x12\x20).{32}", re.DOTALL)

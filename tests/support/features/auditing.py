@@ -7,14 +7,14 @@ from typing import Any
 
 from ape import chain, networks
 
-from rackstream.audit.checks.finding import AuditFinding, Line, Outcome
-from rackstream.audit.checks.receipt_source import ReceiptSource
-from rackstream.audit.system_audit import AuditResult, SystemAudit
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import ContractRecord, Deployment
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Log
-from rackstream.types import Address, ClusterId
+from rackstream.domain.types import Address, ClusterId
+from rackstream.oracle.audit.checks.finding import AuditFinding, Line, Outcome
+from rackstream.oracle.audit.checks.receipt_source import ReceiptSource
+from rackstream.oracle.audit.system_audit import AuditResult, SystemAudit
 from tests.support.contracts.system import System
 
 

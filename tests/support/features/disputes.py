@@ -13,8 +13,8 @@ from eth_typing import Hash32
 
 from rackstream.chain.platform import Platform
 from rackstream.domain.signing.codec import to_hex
-from rackstream.features.reporters import messages, posted_reports, reader
-from rackstream.features.reporters.plans import disputes
+from rackstream.oracle.reporters import messages, posted_reports, reader
+from rackstream.oracle.reporters.plans import disputes
 from tests.support.chain.ape_chain import query_chain
 from tests.support.contracts.oracle import GRACE_SECONDS, Figures, Report, end_of
 from tests.support.contracts.reporters import Operators, key_of

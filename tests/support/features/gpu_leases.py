@@ -14,7 +14,7 @@ from rackstream.domain.leases.lease_statement import LeaseStatement
 from rackstream.domain.signing.codec import gpu_id_of, to_hex
 from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.domain.signing.signatures import Signer
-from rackstream.types import ZERO_DIGEST, Address, ClusterId, Epoch
+from rackstream.domain.types import ZERO_DIGEST, Address, ClusterId, Epoch
 
 MIRA, NOAH = Address("0x" + "11" * 20), Address("0x" + "22" * 20)
 START = Epoch(1_000)

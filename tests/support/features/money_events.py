@@ -3,7 +3,7 @@
 from types import SimpleNamespace
 
 from rackstream.chain.contracts import ZERO_ADDRESS
-from rackstream.features.history.dated import Dated
+from rackstream.invest.history.dated import Dated
 
 USD = SHARE = 10**6
 DAY = 86_400

@@ -17,10 +17,10 @@ import httpx
 import rackstream
 from rackstream.__main__ import main
 from rackstream.chain import providers
+from rackstream.domain.types import DAY_SECONDS, LOCAL_CHAIN_ID
+from rackstream.host.web import app
 from rackstream.kit.cli import run
 from rackstream.kit.processes import service_environment
-from rackstream.types import DAY_SECONDS, LOCAL_CHAIN_ID
-from rackstream.web import app
 from tests.support.chain.own_node import Node
 from tests.support.servers.forked import ForkedProgram, run_forked
 from tests.support.servers.ports import standing_ports

@@ -5,7 +5,7 @@ import io
 
 from PIL import Image
 
-from rackstream.gateway.inference.request import Endpoint
+from rackstream.sell.gateway.inference.request import Endpoint
 
 
 def encoded(picture=None, kind="PNG", **options):

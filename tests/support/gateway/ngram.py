@@ -26,7 +26,7 @@ class NgramProcess:
         given = {f"RACKSTREAM_NGRAM_{name.upper()}": str(value) for name, value in settings.items()}
         self._program = ForkedProgram(
             "ngram",
-            [sys.executable, "-m", "rackstream.ngram"],
+            [sys.executable, "-m", "rackstream.sell.ngram"],
             {**os.environ, "RACKSTREAM_NGRAM_PORT": str(port), **given},
             folder / "ngram.log",
             self._answers,

@@ -16,8 +16,8 @@ from rackstream.domain.revenue.payment_trace import Part, PaymentTrace, Place, P
 from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.domain.signing.merkle import MerkleTree
 from rackstream.domain.signing.signatures import Signer
-from rackstream.features.payments.reader import trace_payment
-from rackstream.types import Address, ClusterId, Digest
+from rackstream.domain.types import Address, ClusterId, Digest
+from rackstream.sell.payments.reader import trace_payment
 from tests.support.contracts.payments import CollectingGateway
 from tests.support.deployments.record import Record
 

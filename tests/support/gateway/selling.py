@@ -23,9 +23,6 @@ import httpx
 from rackstream.chain import deployments
 from rackstream.chain.abi import contract_abi
 from rackstream.chain.deployments import Deployment
-from rackstream.dev.localnet import dev_accounts
-from rackstream.dev.localnet.anvil import Anvil, rpc
-from rackstream.dev.localnet.dev_accounts import Account
 from rackstream.domain.payments.api_key import ApiKey
 from rackstream.domain.payments.prices import Price, Quote, SignedQuote, gateway_domain
 from rackstream.domain.payments.vouchers import Voucher, pack_voucher, payments_domain
@@ -34,8 +31,11 @@ from rackstream.domain.payments.x402 import Offer, Payment, network_of
 from rackstream.domain.signing.codec import address_bytes, to_hex
 from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.domain.signing.hashing import keccak256
+from rackstream.domain.types import LOCAL_CHAIN_ID, Address, ClusterId
 from rackstream.kit.processes import Program, service_environment
-from rackstream.types import LOCAL_CHAIN_ID, Address, ClusterId
+from rackstream.simulate.localnet import dev_accounts
+from rackstream.simulate.localnet.anvil import Anvil, rpc
+from rackstream.simulate.localnet.dev_accounts import Account
 from tests.support.gateway.ngram import NgramProcess
 from tests.support.measuring.reporting import CLUSTER, ROOT, ChainState
 from tests.support.servers.forked import ForkedProgram
@@ -127,7 +127,7 @@ class GatewayProcess:
         environment: Mapping[str, str],
         port: int,
         log: Path,
-        module: str = "rackstream.gateway",
+        module: str = "rackstream.sell.gateway",
         account: Account = dev_accounts.GATEWAY,
     ) -> None:
         self.port = port

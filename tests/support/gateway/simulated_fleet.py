@@ -12,22 +12,22 @@ from functools import wraps
 from types import SimpleNamespace
 from typing import Any, Literal
 
+from rackstream.base.http.pool import NotConnected, Response, ServerDisconnected
 from rackstream.domain.payments.receipts import Receipt
-from rackstream.gateway.inference.fleet import Choice
-from rackstream.gateway.inference.image_check import ImageCheck
-from rackstream.gateway.inference.model_info import ModelInfo
-from rackstream.gateway.inference.monitors.server_monitor import ServerMonitor
-from rackstream.gateway.inference.paid_request import PaidInference, WholeAnswer
-from rackstream.gateway.inference.prompt_privacy import CacheSalts
-from rackstream.gateway.inference.request import Endpoint, InferenceRequest
-from rackstream.gateway.inference.router import Router
-from rackstream.gateway.inference.slots import Slots
-from rackstream.gateway.inference.upstream import Upstream, Upstreams
-from rackstream.gateway.metrics import Metrics
-from rackstream.http.pool import NotConnected, Response, ServerDisconnected
-from rackstream.types import ClusterId
+from rackstream.domain.types import ClusterId
+from rackstream.sell.gateway.inference.fleet import Choice
+from rackstream.sell.gateway.inference.image_check import ImageCheck
+from rackstream.sell.gateway.inference.model_info import ModelInfo
+from rackstream.sell.gateway.inference.monitors.server_monitor import ServerMonitor
+from rackstream.sell.gateway.inference.paid_request import PaidInference, WholeAnswer
+from rackstream.sell.gateway.inference.prompt_privacy import CacheSalts
+from rackstream.sell.gateway.inference.request import Endpoint, InferenceRequest
+from rackstream.sell.gateway.inference.router import Router
+from rackstream.sell.gateway.inference.slots import Slots
+from rackstream.sell.gateway.inference.upstream import Upstream, Upstreams
+from rackstream.sell.gateway.metrics import Metrics
 from tests.support.clock import ManualClock
-from tests.unit.gateway.test_fleet import FIRST, OPERATOR, fleet, served_model
+from tests.unit.sell.gateway.test_fleet import FIRST, OPERATOR, fleet, served_model
 
 Condition = Literal["working", "killed", "frozen", "engine frozen", "draining", "loading"]
 

@@ -11,20 +11,20 @@ from typing import Any
 
 import httpx
 
+from rackstream.base.store.journal import JournalEntry, StoredReceipt
 from rackstream.client import AsyncPayingTransport, VoucherChannel, voucher_channel
 from rackstream.domain.payments.api_key import ApiKey
 from rackstream.domain.payments.x402 import PAYMENT_REQUIRED_HEADER, encode_header
 from rackstream.domain.signing.signatures import Signer
-from rackstream.gateway.billing.request_payment import ReceiptWriter
-from rackstream.gateway.inference.request import Endpoint, InferenceRequest
-from rackstream.gateway.payment_methods import PaymentMethods, PaymentNeeded, Terms
-from rackstream.gateway.refused_payers import RefusedPayers
-from rackstream.gateway.vouchers.credit_queues import CreditQueues
-from rackstream.gateway.vouchers.ledger import Channel, Payer
-from rackstream.store.journal import JournalEntry, StoredReceipt
-from rackstream.types import Address
+from rackstream.domain.types import Address
+from rackstream.sell.gateway.billing.request_payment import ReceiptWriter
+from rackstream.sell.gateway.inference.request import Endpoint, InferenceRequest
+from rackstream.sell.gateway.payment_methods import PaymentMethods, PaymentNeeded, Terms
+from rackstream.sell.gateway.refused_payers import RefusedPayers
+from rackstream.sell.gateway.vouchers.credit_queues import CreditQueues
+from rackstream.sell.gateway.vouchers.ledger import Channel, Payer
 from tests.support.gateway.simulated_fleet import SimulatedGateway
-from tests.unit.gateway.test_fleet import DOMAIN, OPERATOR
+from tests.unit.sell.gateway.test_fleet import DOMAIN, OPERATOR
 
 USD = 10**6
 _URL = "http://gateway"

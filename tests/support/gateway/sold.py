@@ -5,24 +5,24 @@ from __future__ import annotations
 from types import SimpleNamespace
 from typing import cast
 
-from rackstream.dev.demo.income import Collection, Income, Settlement
-from rackstream.dev.demo.sales import Sales
-from rackstream.dev.localnet import dev_accounts as actors
-from rackstream.dev.localnet.cluster_setup import (
+from rackstream.domain.payments.prices import gateway_domain
+from rackstream.domain.payments.receipts import Receipt
+from rackstream.domain.revenue.payment_trace import ProvenReceipt
+from rackstream.domain.signing.merkle import MerkleTree
+from rackstream.domain.types import BPS, LOCAL_CHAIN_ID, Address, ClusterId, Digest
+from rackstream.oracle.recordings.request_trace import LlmRequest
+from rackstream.simulate.demo.income import Collection, Income, Settlement
+from rackstream.simulate.demo.sales import Sales
+from rackstream.simulate.localnet import dev_accounts as actors
+from rackstream.simulate.localnet.cluster_setup import (
     INFERENCE_FUNDS_USD6,
     MODEL,
     PRICE,
     ROYALTY_BPS,
     LocalCluster,
 )
-from rackstream.dev.localnet.customers.inference import Bill, Charged
-from rackstream.dev.localnet.customers.request_plan import RequestPlan
-from rackstream.domain.payments.prices import gateway_domain
-from rackstream.domain.payments.receipts import Receipt
-from rackstream.domain.revenue.payment_trace import ProvenReceipt
-from rackstream.domain.signing.merkle import MerkleTree
-from rackstream.recordings.request_trace import LlmRequest
-from rackstream.types import BPS, LOCAL_CHAIN_ID, Address, ClusterId, Digest
+from rackstream.simulate.localnet.customers.inference import Bill, Charged
+from rackstream.simulate.localnet.customers.request_plan import RequestPlan
 
 PAYMENTS = Address("0x" + "5" * 40)
 DOMAIN = gateway_domain(LOCAL_CHAIN_ID, PAYMENTS)

@@ -19,32 +19,32 @@ import httpx
 from eth_account import Account
 from eth_account.signers.local import LocalAccount
 
+from rackstream.base.clock import SystemClock
+from rackstream.base.store.database import Database
+from rackstream.base.store.journal import JournalStore
+from rackstream.base.store.transactions import TransactionStore
+from rackstream.base.store.x402_payments import ExactPaymentStore
+from rackstream.base.store.x402_refunds import RefundStore
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import InferencePayments, Stablecoin, X402Settler
-from rackstream.clock import SystemClock
-from rackstream.dev.localnet import dev_accounts
 from rackstream.domain.payments.eip3009 import Authorization, ExactPayment
 from rackstream.domain.payments.x402 import Offer, Payment
 from rackstream.domain.signing.codec import parse_address, to_hex
 from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.domain.signing.signatures import Signer
-from rackstream.features.platform.rollout import RoleHolders
-from rackstream.gateway.metrics import Metrics
-from rackstream.gateway.refused_payers import RefusedPayers
-from rackstream.gateway.x402.batch_settler import BatchSettler
-from rackstream.gateway.x402.exact_scheme import ExactScheme
-from rackstream.gateway.x402.external_settlements import ExternalSettlements
-from rackstream.gateway.x402.payment_reservations import PaymentReservations
-from rackstream.gateway.x402.refunds import RefundSender
-from rackstream.service.transactions.sender import Sender
-from rackstream.service.transactions.signers import LocalSigner
-from rackstream.store.database import Database
-from rackstream.store.journal import JournalStore
-from rackstream.store.transactions import TransactionStore
-from rackstream.store.x402_payments import ExactPaymentStore
-from rackstream.store.x402_refunds import RefundStore
-from rackstream.types import Address, ClusterId, Digest
+from rackstream.domain.types import Address, ClusterId, Digest
+from rackstream.kit.service.transactions.sender import Sender
+from rackstream.kit.service.transactions.signers import LocalSigner
+from rackstream.own.platform.rollout import RoleHolders
+from rackstream.sell.gateway.metrics import Metrics
+from rackstream.sell.gateway.refused_payers import RefusedPayers
+from rackstream.sell.gateway.x402.batch_settler import BatchSettler
+from rackstream.sell.gateway.x402.exact_scheme import ExactScheme
+from rackstream.sell.gateway.x402.external_settlements import ExternalSettlements
+from rackstream.sell.gateway.x402.payment_reservations import PaymentReservations
+from rackstream.sell.gateway.x402.refunds import RefundSender
+from rackstream.simulate.localnet import dev_accounts
 from tests.support.chain import built
 from tests.support.chain.ape_chain import connected
 from tests.support.chain.lean_ape import make_lean

@@ -20,8 +20,8 @@ from rackstream.chain.deployments import ContractRecord, Deployment
 from rackstream.domain.payments.prices import Price, Quote, SignedQuote, gateway_domain
 from rackstream.domain.payments.x402 import Offer, Payment, PaymentRequired
 from rackstream.domain.signing.codec import parse_address
+from rackstream.domain.types import Address
 from rackstream.kit.processes import service_environment
-from rackstream.types import Address
 from tests.support.contracts.payments import key_of
 from tests.support.gateway.ngram import NgramProcess
 from tests.support.gateway.selling import GatewayProcess

@@ -11,7 +11,7 @@ from ape.api import AccountAPI
 from rackstream.domain.payments.eip3009 import Authorization
 from rackstream.domain.payments.receipts import NOBODY, Receipt
 from rackstream.domain.revenue.payment_trace import ProvenReceipt
-from rackstream.types import Address, Digest
+from rackstream.domain.types import Address, Digest
 from tests.support.contracts import x402
 from tests.support.gateway.receipts import Counter
 

@@ -8,7 +8,7 @@ import signal
 import sys
 from pathlib import Path
 
-from rackstream.dev.localnet.dev_accounts import Account
+from rackstream.simulate.localnet.dev_accounts import Account
 from tests.support.servers.forked import ForkedProgram
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -22,7 +22,7 @@ class AgentProcess:
         self._log = folder / f"{account.name}.log"
         self._program = ForkedProgram(
             account.name,
-            [sys.executable, "-m", "rackstream.agent"],
+            [sys.executable, "-m", "rackstream.oracle.agent"],
             environment | {"RACKSTREAM_AGENT_DATA_DIR": str(folder / account.name)},
             self._log,
             lambda: True,

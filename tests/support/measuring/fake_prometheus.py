@@ -37,7 +37,7 @@ class FakePrometheus:
         """Take the requests of every backtest. Returns a URL."""
         transport = httpx.MockTransport(self._answer)
         monkeypatch.setattr(
-            "rackstream.backtesting.run.LimitedClient",
+            "rackstream.simulate.backtesting.run.LimitedClient",
             lambda **_: httpx.Client(transport=transport),
         )
         return "http://127.0.0.1"

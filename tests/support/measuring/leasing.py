@@ -14,10 +14,10 @@ from rackstream.chain.leases.book import LeaseReader
 from rackstream.chain.leases.contract import LeaseOffer, Leases
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import TransactionReceipt
-from rackstream.dev.localnet.dev_accounts import Account
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.hashing import keccak256
-from rackstream.types import LOCAL_CHAIN_ID, ZERO_DIGEST, Address, ClusterId, Epoch, GpuId
+from rackstream.domain.types import LOCAL_CHAIN_ID, ZERO_DIGEST, Address, ClusterId, Epoch, GpuId
+from rackstream.simulate.localnet.dev_accounts import Account
 from tests.support.measuring.reporting import GENESIS, ReporterNetwork
 
 DEPLOYER, ISSUER, OPERATOR, LESSEE = (Account(n, "actor").address for n in (0, 7, 8, 10))

@@ -16,17 +16,17 @@ import os
 import sys
 from dataclasses import replace
 
+from rackstream.base.store.samples.batches import BatchStore
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.domain.telemetry.reports import ClusterReport, Report
 from rackstream.domain.telemetry.rounds import round_at
 from rackstream.domain.telemetry.shards import StoredBatches
+from rackstream.domain.types import Address, Epoch, Signature
 from rackstream.oracle.__main__ import main
-from rackstream.oracle.peers.client import Peer
-from rackstream.oracle.peers.proposals import ClusterProposal, parse_proposal
-from rackstream.oracle.quorum.proposer import Proposer
-from rackstream.oracle.samples.sharded_evidence import ShardedEvidence
-from rackstream.store.samples.batches import BatchStore
-from rackstream.types import Address, Epoch, Signature
+from rackstream.oracle.server.peers.client import Peer
+from rackstream.oracle.server.peers.proposals import ClusterProposal, parse_proposal
+from rackstream.oracle.server.quorum.proposer import Proposer
+from rackstream.oracle.server.samples.sharded_evidence import ShardedEvidence
 
 _true_part = ShardedEvidence._part
 _true_read_shards = BatchStore.read_shards

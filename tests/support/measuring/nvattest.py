@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import sys
 
-from rackstream.recordings.simulated_chips import entry_of, simulated_evidence
+from rackstream.oracle.recordings.simulated_chips import entry_of, simulated_evidence
 
 if __name__ == "__main__":
     _, family, *pdis, _, nonce = sys.argv

@@ -5,8 +5,8 @@ import subprocess
 import time
 from contextlib import contextmanager
 
-from rackstream.features.clusters import gpu_models, template
 from rackstream.kit.processes import is_answering
+from rackstream.own.clusters import gpu_models, template
 from tests.support.required import require
 from tests.support.servers.ports import standing_ports
 

@@ -6,10 +6,10 @@ import sys
 from dataclasses import replace
 from pathlib import Path
 
-from rackstream.dev.localnet import dev_accounts
 from rackstream.domain.attestation.promise import split_name
 from rackstream.domain.attestation.proofs import GpuReport, Proof, challenge
-from rackstream.recordings.simulated_chips import simulated_evidence
+from rackstream.oracle.recordings.simulated_chips import simulated_evidence
+from rackstream.simulate.localnet import dev_accounts
 
 FAMILY = "GB100"
 MODEL = f"B200+{FAMILY}"

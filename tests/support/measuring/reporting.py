@@ -23,13 +23,11 @@ from typing import Any
 
 import httpx
 
+from rackstream.base.store.embedded import EmbeddedPostgres
 from rackstream.chain import deployments
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import ClusterRegistry, MetricsOracle
 from rackstream.chain.views import MeterReading
-from rackstream.dev.localnet import dev_accounts
-from rackstream.dev.localnet.anvil import Anvil, RpcRefused, rpc
-from rackstream.dev.localnet.dev_accounts import Account
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.eip712 import Eip712Domain, agent_domain
 from rackstream.domain.telemetry.epochs import epoch_end, epoch_start, epoch_window_ms
@@ -38,9 +36,7 @@ from rackstream.domain.telemetry.roster import Roster
 from rackstream.domain.telemetry.rules import DEFAULT_SWITCH_OVERS
 from rackstream.domain.telemetry.sample_tree import cluster_root, counted_samples, shard_roots
 from rackstream.domain.telemetry.samples import Sample, SampleBatch, SignedBatch, sign_batch
-from rackstream.kit.processes import Program, service_environment
-from rackstream.store.embedded import EmbeddedPostgres
-from rackstream.types import (
+from rackstream.domain.types import (
     LOCAL_CHAIN_ID,
     STILL_IN_SERVICE_MS,
     Address,
@@ -49,6 +45,10 @@ from rackstream.types import (
     EnergySource,
     Epoch,
 )
+from rackstream.kit.processes import Program, service_environment
+from rackstream.simulate.localnet import dev_accounts
+from rackstream.simulate.localnet.anvil import Anvil, RpcRefused, rpc
+from rackstream.simulate.localnet.dev_accounts import Account
 from tests.support.servers.forked import ForkedProgram
 from tests.support.servers.ports import standing_ports
 

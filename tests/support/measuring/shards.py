@@ -2,12 +2,18 @@
 
 from __future__ import annotations
 
-from rackstream.dev.localnet import dev_accounts
 from rackstream.domain.signing.codec import address_bytes
 from rackstream.domain.signing.eip712 import agent_domain
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
 from rackstream.domain.telemetry.samples import Sample, SampleBatch, SignedBatch, sign_batch
-from rackstream.types import LOCAL_CHAIN_ID, STILL_IN_SERVICE_MS, ClusterId, EnergySource, Epoch
+from rackstream.domain.types import (
+    LOCAL_CHAIN_ID,
+    STILL_IN_SERVICE_MS,
+    ClusterId,
+    EnergySource,
+    Epoch,
+)
+from rackstream.simulate.localnet import dev_accounts
 
 CLUSTER, EPOCH = ClusterId(1), Epoch(30)
 START_MS = EPOCH * 3_600_000

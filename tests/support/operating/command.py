@@ -15,10 +15,10 @@ from functools import partial
 from pathlib import Path
 
 from rackstream.__main__ import main
-from rackstream.audit import __main__ as audit
-from rackstream.dev.localnet.launcher import Launcher, PythonProgram
-from rackstream.hosting import programs
+from rackstream.host.machine import programs
 from rackstream.kit.processes import Program
+from rackstream.oracle.audit import __main__ as audit
+from rackstream.simulate.localnet.launcher import Launcher, PythonProgram
 
 
 def program(*, name, command, launcher, **options):

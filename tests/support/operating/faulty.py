@@ -20,10 +20,10 @@ import rackstream
 from rackstream.__main__ import main
 from rackstream.chain import providers, signer
 from rackstream.chain.node import ServerError
+from rackstream.domain.errors import RackstreamError
 from rackstream.domain.signing.hashing import keccak256
-from rackstream.errors import RackstreamError
+from rackstream.domain.types import LOCAL_CHAIN_ID
 from rackstream.kit.processes import service_environment
-from rackstream.types import LOCAL_CHAIN_ID
 from tests.support.operating.hosted import Hosted
 from tests.support.servers.forked import ForkedProgram
 

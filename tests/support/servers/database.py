@@ -13,9 +13,9 @@ from tempfile import TemporaryDirectory
 import pytest
 from sqlalchemy import text
 
-from rackstream.store.database import Database, migrate
-from rackstream.store.embedded import EmbeddedPostgres
-from rackstream.store.tables import metadata
+from rackstream.base.store.database import Database, migrate
+from rackstream.base.store.embedded import EmbeddedPostgres
+from rackstream.base.store.tables import metadata
 
 
 class Postgres(EmbeddedPostgres):

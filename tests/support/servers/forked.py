@@ -23,7 +23,7 @@ from multiprocessing.context import ForkServerContext
 from pathlib import Path
 from typing import Any
 
-from rackstream.http.tls import tls_context
+from rackstream.base.http.tls import tls_context
 from rackstream.kit.processes import Program
 
 

@@ -12,9 +12,9 @@ from collections.abc import Mapping
 from multiprocessing.connection import Connection
 from pathlib import Path
 
-from rackstream.dev.local_platform import host
-from rackstream.dev.localnet.launcher import Launcher
 from rackstream.kit.processes import service_environment
+from rackstream.simulate.local import host
+from rackstream.simulate.localnet.launcher import Launcher
 from tests.support.servers.forked import ForkedProcess, settle_in
 
 start_host_normally = host._start_process
@@ -65,7 +65,7 @@ class _ForkedLauncher:
 
 def _serve(*streams: int) -> None:
     """Run the fork server like a new program, with these standard streams and default signals."""
-    from rackstream.dev.localnet import fork_server
+    from rackstream.simulate.localnet import fork_server
 
     os.setsid()
     for number, stream in enumerate(streams):

@@ -55,7 +55,7 @@ def providing(deployment, folder, database_url, origin, **settings):
     url = f"http://127.0.0.1:{port}"
     program = ForkedProgram(
         "admissions",
-        [sys.executable, "-m", "rackstream.admissions"],
+        [sys.executable, "-m", "rackstream.host.admissions"],
         os.environ | {f"RACKSTREAM_ADMISSIONS_{name}": str(one) for name, one in values.items()},
         folder / "admissions.log",
         lambda: is_answering(f"{url}/readyz"),

@@ -12,12 +12,12 @@ from decimal import Decimal
 import httpx
 from ape import networks
 
+from rackstream.base.settings import WebSettings
 from rackstream.chain.batches import BatchingClient
 from rackstream.chain.deployments import Deployment
-from rackstream.index.chain_index import ChainIndex
-from rackstream.settings import WebSettings
-from rackstream.types import LOCAL_CHAIN_ID
-from rackstream.web.app import create_app
+from rackstream.domain.types import LOCAL_CHAIN_ID
+from rackstream.host.web.app import create_app
+from rackstream.kit.index.chain_index import ChainIndex
 from tests.support.clock import ManualClock
 
 

@@ -10,7 +10,7 @@ import pytest
 
 from rackstream.access.grants import ended_stays, grants_in
 from rackstream.access.hook_runner import HookRunner
-from rackstream.errors import ConfigurationError
+from rackstream.domain.errors import ConfigurationError
 from tests.support.features.gpu_leases import MIRA, NOAH, START, lease_of, placed, public_key
 
 KEY = public_key(1)

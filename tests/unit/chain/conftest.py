@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator, Iterator
 import pytest
 
 from rackstream.chain.client import ChainClient
-from rackstream.types import LOCAL_CHAIN_ID
+from rackstream.domain.types import LOCAL_CHAIN_ID
 from tests.support.chain.own_node import Node
 
 

@@ -10,9 +10,9 @@ from eth_abi.abi import encode
 from eth_abi.exceptions import DecodingError, EncodingError
 
 from rackstream.chain.abi import contract_abi, decode_revert, raw_abis, type_of
+from rackstream.domain.errors import UndecodableAnswer
 from rackstream.domain.signing.codec import to_address
 from rackstream.domain.signing.hashing import keccak256
-from rackstream.errors import UndecodableAnswer
 
 ALICE = to_address(bytes.fromhex("70997970c51812dc3a010c7d01b50e0d17dc79c8"))
 

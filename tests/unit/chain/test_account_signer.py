@@ -17,10 +17,10 @@ from rackstream.chain.node import Node
 from rackstream.chain.plan import Step
 from rackstream.chain.record.journal import FateUnknown, TransactionJournal
 from rackstream.chain.signer import KeySigner, NonceUsed, use_up_nonces, wait_until_idle
-from rackstream.deployment.network import signer_of
-from rackstream.errors import KeyRefused, NodeRefused
-from rackstream.features.shortcuts.role_play import _Impersonated
-from rackstream.types import DAY_SECONDS
+from rackstream.domain.errors import KeyRefused, NodeRefused
+from rackstream.domain.types import DAY_SECONDS
+from rackstream.kit.deployment.network import signer_of
+from rackstream.library.shortcuts.role_play import _Impersonated
 
 PAYEE = "0x" + "11" * 20
 PAYMENT = Step(PAYEE, data=b"pay!", text="", wei=1)

@@ -13,8 +13,8 @@ from rackstream.chain.batches import BatchingClient, RecentBlocks
 from rackstream.chain.call_program import MAX_CALLS
 from rackstream.chain.log_reader import LogFilter
 from rackstream.chain.views import Block, Log
-from rackstream.errors import ChainError, ChainUnavailable, ContractReverted
-from rackstream.types import LOCAL_CHAIN_ID, Address
+from rackstream.domain.errors import ChainError, ChainUnavailable, ContractReverted
+from rackstream.domain.types import LOCAL_CHAIN_ID, Address
 from tests.support.chain.own_node import ECHO_CODE, REFUSE_CODE, Node
 from tests.support.chain.provider import Provider, serving
 

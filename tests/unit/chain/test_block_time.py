@@ -6,14 +6,14 @@ import json
 
 import pytest
 
+from rackstream.base.settings.common import FinalitySettings
 from rackstream.chain.block_time import CONFIRMED, MAX_LAG, SETTLED, BlockTime
 from rackstream.chain.client import ChainClient, depth_of
 from rackstream.chain.views import Block
-from rackstream.errors import ChainBehind
-from rackstream.service.preflight import chain as checks
-from rackstream.service.preflight.findings import Verdict
-from rackstream.settings.common import FinalitySettings
-from rackstream.types import LOCAL_CHAIN_ID
+from rackstream.domain.errors import ChainBehind
+from rackstream.domain.types import LOCAL_CHAIN_ID
+from rackstream.kit.service.preflight import chain as checks
+from rackstream.kit.service.preflight.findings import Verdict
 from tests.support.chain.lagging import Lagging, relayed
 from tests.support.chain.own_node import Node
 

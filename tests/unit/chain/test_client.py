@@ -18,16 +18,16 @@ from rackstream.chain.node import Node
 from rackstream.chain.platform import Platform
 from rackstream.chain.transactions import Transaction, sign_transaction
 from rackstream.chain.views import Fees, TransactionReceipt
-from rackstream.domain.signing.hashing import keccak256
-from rackstream.domain.signing.signatures import Signer
-from rackstream.errors import (
+from rackstream.domain.errors import (
     ChainTimeout,
     ChainUnavailable,
     ContractReverted,
     NodeRefused,
     WrongChain,
 )
-from rackstream.types import LOCAL_CHAIN_ID, Address
+from rackstream.domain.signing.hashing import keccak256
+from rackstream.domain.signing.signatures import Signer
+from rackstream.domain.types import LOCAL_CHAIN_ID, Address
 from tests.support.chain.own_node import ECHO_CODE, REFUSE_CODE
 
 ECHO = Address("0x00000000000000000000000000000000000000E0")

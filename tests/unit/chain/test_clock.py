@@ -9,8 +9,8 @@ from types import SimpleNamespace
 import pytest
 
 from rackstream.chain.clock import ChainClock
-from rackstream.errors import ChainUnavailable
-from rackstream.types import LOCAL_CHAIN_ID
+from rackstream.domain.errors import ChainUnavailable
+from rackstream.domain.types import LOCAL_CHAIN_ID
 from tests.support.chain.own_node import Node
 
 

@@ -12,7 +12,7 @@ import pytest
 from rackstream.chain import contract_releases
 from rackstream.chain.contract_releases import UNRELEASED, load, newest_name, path_of, render, save
 from rackstream.chain.deployments import MARKET
-from rackstream.errors import ConfigurationError, UnknownRelease
+from rackstream.domain.errors import ConfigurationError, UnknownRelease
 
 # Never edit a line here: deployments are verified, continued and served with these files.
 FINISHED = {

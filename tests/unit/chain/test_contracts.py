@@ -21,9 +21,9 @@ from rackstream.chain.contracts import (
 )
 from rackstream.chain.deployments import ContractRecord
 from rackstream.chain.views import Cluster, ClusterStatus, IncomeKind, MeterReading, ReportHeader
+from rackstream.domain.errors import ContractReverted, UndecodableAnswer
 from rackstream.domain.signing.codec import parse_address
-from rackstream.errors import ContractReverted, UndecodableAnswer
-from rackstream.types import Address
+from rackstream.domain.types import Address
 from tests.support.chain import built
 from tests.support.chain.own_node import REFUSE_CODE
 from tests.support.contracts.scenario import (

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from rackstream.chain.client import ChainClient
-from rackstream.hosting.gas import wei_per_gas
-from rackstream.types import LOCAL_CHAIN_ID
+from rackstream.domain.types import LOCAL_CHAIN_ID
+from rackstream.host.machine.gas import wei_per_gas
 from tests.support.chain.provider import Provider, serving
 
 GAS_COST = 100_000 * 1_000_000

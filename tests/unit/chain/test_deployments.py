@@ -10,8 +10,8 @@ import pytest
 
 from rackstream.chain import deployments
 from rackstream.chain.deployments import ContractRecord, Deployment, PendingRecord
+from rackstream.domain.errors import DeploymentMalformed, DeploymentMissing
 from rackstream.domain.signing.codec import to_address
-from rackstream.errors import DeploymentMalformed, DeploymentMissing
 
 ALICE = to_address(b"\x01" * 20)
 RECORD = ContractRecord(

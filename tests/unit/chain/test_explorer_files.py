@@ -7,7 +7,7 @@ from rackstream.chain import contract_releases
 from rackstream.chain.deployments import ContractRecord, Deployment
 from rackstream.chain.platform import Platform
 from rackstream.cli.explorer_files import read_creations, write_files
-from rackstream.types import LOCAL_CHAIN_ID
+from rackstream.domain.types import LOCAL_CHAIN_ID
 
 ADMIN = "0xf39fd6e51aad88f6f4ce6ab8827279cfffb92266"
 

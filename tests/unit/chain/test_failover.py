@@ -11,16 +11,16 @@ from rackstream.chain.block_time import MAX_LAG
 from rackstream.chain.client import ChainClient
 from rackstream.chain.node import Node as AskedNode
 from rackstream.chain.transactions import Transaction, sign_transaction
-from rackstream.domain.signing.hashing import keccak256
-from rackstream.domain.signing.signatures import Signer
-from rackstream.errors import (
+from rackstream.domain.errors import (
     ChainBehind,
     ChainUnavailable,
     ContractReverted,
     NodeRefused,
     WrongChain,
 )
-from rackstream.types import LOCAL_CHAIN_ID, Address
+from rackstream.domain.signing.hashing import keccak256
+from rackstream.domain.signing.signatures import Signer
+from rackstream.domain.types import LOCAL_CHAIN_ID, Address
 from tests.support.chain.own_node import REFUSE_CODE, Node
 from tests.support.servers.ports import standing_ports
 from tests.support.servers.relay import Behaviour, Forward, Message, Relay

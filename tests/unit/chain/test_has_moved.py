@@ -9,7 +9,7 @@ from rackstream.chain.contracts import Stablecoin
 from rackstream.chain.views import Log
 from rackstream.domain.payments.eip3009 import Authorization
 from rackstream.domain.signing.eip712 import address_word, word
-from rackstream.types import Address, Digest
+from rackstream.domain.types import Address, Digest
 
 USD, PAYER, SHOP = (Address("0x" + digit * 40) for digit in "123")
 PAY_SHOP_1000, PAY_SHOP_1000_AGAIN = (

@@ -9,8 +9,8 @@ import pytest
 
 from rackstream.chain.batches import BatchingClient
 from rackstream.chain.client import ChainClient
-from rackstream.errors import BlockMissing
-from rackstream.types import Address
+from rackstream.domain.errors import BlockMissing
+from rackstream.domain.types import Address
 from tests.support.chain.lagging import Lagging, relayed
 from tests.support.chain.own_node import Node
 

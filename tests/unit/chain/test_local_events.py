@@ -9,7 +9,7 @@ import pytest
 from rackstream.chain.client import ChainClient
 from rackstream.chain.connection.memory import ChainMemory
 from rackstream.chain.log_reader import LogReader
-from rackstream.types import LOCAL_CHAIN_ID, Address
+from rackstream.domain.types import LOCAL_CHAIN_ID, Address
 
 EMITTER = Address("0x" + "33" * 20)
 EMIT_CODE = "0x6000356001600080a2"  # LOG2 with the topics 1 and the calldata's first word

@@ -12,14 +12,14 @@ import pytest
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import ContractRecord
 from rackstream.chain.log_reader import WINDOW_BLOCKS, LogReader, LogWindow
-from rackstream.errors import (
+from rackstream.domain.errors import (
     BlockMissing,
     ChainRateLimited,
     ChainTimeout,
     ChainUnavailable,
     EventsUnavailable,
 )
-from rackstream.types import LOCAL_CHAIN_ID, Address
+from rackstream.domain.types import LOCAL_CHAIN_ID, Address
 from tests.support.chain.provider import CONTRACT, Provider, Refusal
 
 # As these providers answer, with the largest range that they accept.

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from rackstream.types import LOCAL_CHAIN_ID
+from rackstream.domain.types import LOCAL_CHAIN_ID
 
 KEPT_STATES = 16
 

@@ -10,9 +10,9 @@ from email.utils import formatdate
 import pytest
 
 from rackstream.chain.client import ChainClient
-from rackstream.errors import ChainRateLimited, ChainStuck
-from rackstream.service.metrics import ServiceMetrics
-from rackstream.types import LOCAL_CHAIN_ID, Address
+from rackstream.domain.errors import ChainRateLimited, ChainStuck
+from rackstream.domain.types import LOCAL_CHAIN_ID, Address
+from rackstream.kit.service.metrics import ServiceMetrics
 from tests.support.chain.lagging import Lagging, relayed
 from tests.support.chain.own_node import Node
 from tests.support.chain.provider import Provider, Refusal, serving

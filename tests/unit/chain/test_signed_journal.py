@@ -1,7 +1,7 @@
 """The journal of signed transactions. integration/commands/test_pay_once.py has it in use."""
 
 from rackstream.chain.record.journal import KEPT_NONCES, Entry, TransactionJournal
-from rackstream.types import Address
+from rackstream.domain.types import Address
 
 ALICE, BOB = (Address("0x" + digit * 40) for digit in "12")
 

@@ -18,10 +18,10 @@ from rackstream.chain.transactions import (
     sign_transaction,
 )
 from rackstream.chain.views import Fees
+from rackstream.domain.errors import BadSignature, Incoherent, Malformed
 from rackstream.domain.signing.codec import to_address
 from rackstream.domain.signing.signatures import Signer
-from rackstream.errors import BadSignature, Incoherent, Malformed
-from rackstream.types import UINT64_MAX
+from rackstream.domain.types import UINT64_MAX
 from tests.support.contracts.oracle import SECP256K1_ORDER
 
 KEY = b"\x42" * 32

@@ -8,11 +8,11 @@ from types import SimpleNamespace
 import pytest
 from eth_account import Account
 
-from rackstream.deployment import network
-from rackstream.errors import KeyRefused
-from rackstream.features.platform.plans import mint
-from rackstream.keys import WELL_KNOWN_ACCOUNTS
+from rackstream.base.keys import WELL_KNOWN_ACCOUNTS
+from rackstream.domain.errors import KeyRefused
 from rackstream.kit.cli import accounts
+from rackstream.kit.deployment import network
+from rackstream.own.platform.plans import mint
 
 PASSPHRASE = "long enough"
 
@@ -91,7 +91,7 @@ def test_find_signer__position_among_apes_aliases__is_that_account(deployer, mon
 
 
 def test_send__well_known_key_off_the_local_chain__is_refused(record, deployer, monkeypatch):
-    monkeypatch.setattr("rackstream.keys.LOCAL_CHAIN_ID", 1)
+    monkeypatch.setattr("rackstream.base.keys.LOCAL_CHAIN_ID", 1)
 
     with pytest.raises(KeyRefused, match="well-known test account"):
         record.send(deployer, mint, WELL_KNOWN_ACCOUNTS[1], 1)

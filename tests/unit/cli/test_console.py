@@ -23,12 +23,12 @@ from rackstream.chain.record import verification
 from rackstream.chain.views import ProceedsKind
 from rackstream.console.investor_verbs import InvestorConsole
 from rackstream.console.one_line_errors import VerbFailed
-from rackstream.features.clusters.plans import retire
-from rackstream.features.clusters.reader.blocks import BlockReader
-from rackstream.features.income.plans.claims import plan_proceeds_claim
-from rackstream.features.income.plans.proceeds import plan_proceeds_deposit
-from rackstream.features.payments.allocations import read_allocations
-from rackstream.formatting import cents, utc
+from rackstream.domain.formatting import cents, utc
+from rackstream.own.clusters.plans import retire
+from rackstream.own.clusters.reader.blocks import BlockReader
+from rackstream.own.income.plans.claims import plan_proceeds_claim
+from rackstream.own.income.plans.proceeds import plan_proceeds_deposit
+from rackstream.sell.payments.allocations import read_allocations
 from tests.support.cli.terminal import table_rows, terminal_output
 from tests.support.contracts.oracle import (
     Figures,

@@ -3,10 +3,10 @@
 import click
 import pytest
 
+from rackstream.base.keys import WELL_KNOWN_ACCOUNTS
 from rackstream.console.help_screens import ROLES
 from rackstream.console.hints import VERB_OF_COMMAND, as_verb_call
 from rackstream.console.investor_verbs import VERBS
-from rackstream.keys import WELL_KNOWN_ACCOUNTS
 from tests.support.cli.command_tree import find_command
 
 ME = WELL_KNOWN_ACCOUNTS[1]

@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from rackstream.chain.deployments import ContractRecord, Deployment
-from rackstream.errors import EventsUnavailable
-from rackstream.features.payments.reader import find_stuck, trace_payment
-from rackstream.library import statements
-from rackstream.types import Address
+from rackstream.domain.errors import EventsUnavailable
+from rackstream.domain.types import Address
+from rackstream.library.verbs import statements
+from rackstream.sell.payments.reader import find_stuck, trace_payment
 from tests.support.deployments.income import read_hours
 
 # An event that the node does not have.

@@ -10,7 +10,7 @@ import pytest
 from ape import chain
 from rich.text import Text
 
-from rackstream.keys import WELL_KNOWN_ACCOUNTS
+from rackstream.base.keys import WELL_KNOWN_ACCOUNTS
 from tests.support.contracts.borrowing import offer_and_borrow
 from tests.support.contracts.oracle import ReporterGroup, let_name_reporters, reporter_keys
 from tests.support.contracts.scenario import USD

@@ -11,7 +11,7 @@ from click.testing import CliRunner
 import rackstream
 from rackstream.chain.record import chain_mark, local_urls
 from rackstream.cli.root import rackstream as command
-from rackstream.errors import DeploymentMissing
+from rackstream.domain.errors import DeploymentMissing
 from rackstream.kit.cli import profiles
 from tests.support.servers.ports import standing_ports
 

@@ -5,9 +5,9 @@ import io
 import pytest
 from rich.console import Console
 
+from rackstream.base.keys import TEST_ACCOUNTS, WELL_KNOWN_ACCOUNTS
+from rackstream.domain.formatting import mid_sentence, one_line
 from rackstream.domain.terms import grave_risk
-from rackstream.formatting import mid_sentence, one_line
-from rackstream.keys import TEST_ACCOUNTS, WELL_KNOWN_ACCOUNTS
 from rackstream.kit.cli.notebook import as_html
 from rackstream.kit.cli.parts import Details, Fact
 from rackstream.kit.cli.screen import Screen

@@ -6,7 +6,7 @@ import pytest
 
 from rackstream.client.voucher_channel import Terms, VoucherChannel
 from rackstream.domain.signing.signatures import Signer
-from rackstream.types import Address
+from rackstream.domain.types import Address
 from tests.unit.client.gateway_double import GatewayDouble, served
 
 PAYER = Signer(b"\x01" * 32)

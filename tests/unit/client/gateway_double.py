@@ -31,7 +31,7 @@ from rackstream.domain.payments.x402 import (
     PaymentRequired,
     PaymentResponse,
 )
-from rackstream.types import Address
+from rackstream.domain.types import Address
 from tests.support.servers.ports import standing_ports
 
 

@@ -11,8 +11,7 @@ from dataclasses import replace
 import pytest
 
 from rackstream.client import Balance, Client
-from rackstream.domain.payments.api_key import ApiKey
-from rackstream.errors import (
+from rackstream.domain.errors import (
     BadApiKey,
     GatewayUnavailable,
     Malformed,
@@ -20,7 +19,8 @@ from rackstream.errors import (
     OutOfRange,
     SpendLimitReached,
 )
-from rackstream.types import Address
+from rackstream.domain.payments.api_key import ApiKey
+from rackstream.domain.types import Address
 from tests.unit.client.conftest import KEY, PAYER, TERMS
 from tests.unit.client.gateway_double import served
 

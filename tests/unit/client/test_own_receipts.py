@@ -6,11 +6,11 @@ import httpx
 import pytest
 
 from rackstream.client.receipts import receipts
+from rackstream.domain.errors import GatewayUnavailable
 from rackstream.domain.payments.prices import Price, gateway_domain
 from rackstream.domain.payments.receipts import Receipt
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.signatures import Signer
-from rackstream.errors import GatewayUnavailable
 from tests.unit.client.conftest import KEY, PAYER, TERMS
 
 GATEWAY = Signer(b"\x03" * 32)

@@ -13,12 +13,12 @@ import httpx
 import openai
 import pytest
 
+from rackstream.base.clock import SystemClock
 from rackstream.client.transport import AsyncPayingTransport, PayingTransport
 from rackstream.client.voucher_channel import Terms, VoucherChannel
-from rackstream.clock import SystemClock
+from rackstream.domain.errors import GatewayUnavailable, Malformed, OfferRefused, SpendLimitReached
 from rackstream.domain.payments.vouchers import Voucher
 from rackstream.domain.signing.signatures import Signer
-from rackstream.errors import GatewayUnavailable, Malformed, OfferRefused, SpendLimitReached
 from tests.unit.client.conftest import KEY, PAYER, TERMS, voucher_channel
 
 MAX_PRICE = 1_000

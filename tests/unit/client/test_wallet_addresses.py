@@ -6,8 +6,8 @@ import pytest
 
 from rackstream.client.voucher_channel import Terms
 from rackstream.client.wallet import Wallet
+from rackstream.domain.errors import MistypedAddress
 from rackstream.domain.signing.signatures import Signer
-from rackstream.errors import MistypedAddress
 
 RIGHT = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed"
 MISTYPED = RIGHT.replace("6053", "6035")

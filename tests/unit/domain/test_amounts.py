@@ -7,7 +7,7 @@ from decimal import Decimal
 import pytest
 
 from rackstream.domain.amounts import parse_amount, parse_millionths, parse_quantity
-from rackstream.errors import Malformed
+from rackstream.domain.errors import Malformed
 
 
 @pytest.mark.parametrize(

@@ -2,9 +2,9 @@
 
 import pytest
 
+from rackstream.domain.errors import Malformed
 from rackstream.domain.signing.announcements import parse_public_url
-from rackstream.errors import Malformed
-from rackstream.types import LOCAL_CHAIN_ID
+from rackstream.domain.types import LOCAL_CHAIN_ID
 
 BASE = 8_453
 

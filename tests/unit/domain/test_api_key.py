@@ -6,11 +6,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from rackstream.domain.errors import BadApiKey, KeyRefused
 from rackstream.domain.payments.api_key import API_KEY_CHARS, ApiKey
 from rackstream.domain.signing.codec import address_bytes, to_address
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.domain.signing.signatures import Signer
-from rackstream.errors import BadApiKey, KeyRefused
 from tests.support.search import searched
 
 PAYER = Signer(b"\x01" * 32).address

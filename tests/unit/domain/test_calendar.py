@@ -7,7 +7,7 @@ from rackstream.domain.leases.gpu_choice import choose_gpus
 from rackstream.domain.signing.codec import gpu_id_of
 from rackstream.domain.telemetry.epochs import EPOCH_MS
 from rackstream.domain.telemetry.gpu_set import GpuRecord
-from rackstream.types import STILL_IN_SERVICE_MS
+from rackstream.domain.types import STILL_IN_SERVICE_MS
 from tests.support.features.gpu_leases import MIRA, NOAH, START, lease_of, placed
 
 GPUS = [

@@ -7,6 +7,7 @@ from eth_utils.address import to_checksum_address
 from hypothesis import given
 from hypothesis import strategies as st
 
+from rackstream.domain.errors import Malformed, OutOfRange
 from rackstream.domain.signing.codec import (
     gpu_id_of,
     json_integer,
@@ -17,8 +18,7 @@ from rackstream.domain.signing.codec import (
     to_hex,
 )
 from rackstream.domain.signing.hashing import keccak256
-from rackstream.errors import Malformed, OutOfRange
-from rackstream.types import JSON_SAFE_INTEGER, UINT64_MAX
+from rackstream.domain.types import JSON_SAFE_INTEGER, UINT64_MAX
 from tests.support.search import searched
 
 

@@ -13,7 +13,7 @@ from rackstream.domain.telemetry.figures import epoch_figures
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
 from rackstream.domain.telemetry.rules import RULES
 from rackstream.domain.telemetry.samples import Sample, canonical_samples
-from rackstream.types import STILL_IN_SERVICE_MS
+from rackstream.domain.types import STILL_IN_SERVICE_MS
 from tests.support.features.gpu_leases import MIRA, START, lease_of, placed
 
 HEALTHY = {gpu_id_of(uuid): EPOCH_MS for uuid in "abcd"}

@@ -8,7 +8,7 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from rackstream.domain.revenue.earned_income import (
+from rackstream.domain.revenue.stream.earned_income import (
     INDEX_BITS,
     EarnedIncome,
     IncomeIndex,

@@ -11,6 +11,7 @@ from eth_utils.crypto import keccak
 from x402.mechanisms.evm.constants import ERC6492_MAGIC_VALUE
 from x402.mechanisms.evm.erc6492 import parse_erc6492_signature
 
+from rackstream.domain.errors import Malformed, OutOfRange, Oversized
 from rackstream.domain.payments.eip3009 import (
     MAX_SIGNATURE_BYTES,
     MAX_TIME,
@@ -24,8 +25,7 @@ from rackstream.domain.payments.work import Work
 from rackstream.domain.signing.codec import to_address, to_hex
 from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.domain.signing.signatures import Signer
-from rackstream.errors import Malformed, OutOfRange, Oversized
-from rackstream.types import ClusterId, Digest
+from rackstream.domain.types import ClusterId, Digest
 from tests.support.contracts.usd import TYPES
 from tests.support.contracts.x402 import Authorization as Reference
 

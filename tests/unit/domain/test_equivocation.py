@@ -7,12 +7,12 @@ from typing import Any
 
 import pytest
 
+from rackstream.domain.errors import BadSignature, InvalidInput
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.eip712 import oracle_domain
 from rackstream.domain.signing.signatures import Signer
 from rackstream.domain.telemetry.equivocation import SignedReport, equivocation, parse_signed_report
-from rackstream.errors import BadSignature, InvalidInput
-from rackstream.types import Address, ClusterId, Digest, Epoch, Signature
+from rackstream.domain.types import Address, ClusterId, Digest, Epoch, Signature
 
 DOMAIN = oracle_domain(31337, Address("0x2222222222222222222222222222222222222222"))
 KEY = Signer(b"\x05" * 32)

@@ -11,6 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from rackstream.domain.errors import Incoherent, OutOfRange
 from rackstream.domain.signing.codec import to_address
 from rackstream.domain.telemetry.epochs import epoch_window_ms
 from rackstream.domain.telemetry.figures import (
@@ -25,8 +26,7 @@ from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
 from rackstream.domain.telemetry.rules import RULES
 from rackstream.domain.telemetry.samples import Sample, canonical_samples
 from rackstream.domain.telemetry.xids import DRAINING_XIDS_1, graver_xid
-from rackstream.errors import Incoherent, OutOfRange
-from rackstream.types import STILL_IN_SERVICE_MS, UINT64_MAX, ClusterId, Epoch
+from rackstream.domain.types import STILL_IN_SERVICE_MS, UINT64_MAX, ClusterId, Epoch
 from tests.support.search import searched
 
 AGENT = to_address(b"\x11" * 20)

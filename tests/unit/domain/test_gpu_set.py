@@ -9,11 +9,7 @@ from eth_utils.crypto import keccak
 from hypothesis import given
 from hypothesis import strategies as st
 
-from rackstream.domain.signing.codec import address_bytes, gpu_id_of, to_address
-from rackstream.domain.signing.merkle import verify_proof
-from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
-from rackstream.domain.telemetry.roster import Roster
-from rackstream.errors import (
+from rackstream.domain.errors import (
     Duplicated,
     Incoherent,
     InvalidInput,
@@ -21,7 +17,11 @@ from rackstream.errors import (
     OutOfRange,
     UnknownGpu,
 )
-from rackstream.types import STILL_IN_SERVICE_MS, UINT64_MAX, ZERO_DIGEST, ClusterId, GpuId
+from rackstream.domain.signing.codec import address_bytes, gpu_id_of, to_address
+from rackstream.domain.signing.merkle import verify_proof
+from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
+from rackstream.domain.telemetry.roster import Roster
+from rackstream.domain.types import STILL_IN_SERVICE_MS, UINT64_MAX, ZERO_DIGEST, ClusterId, GpuId
 from tests.support.search import searched
 
 AGENT = to_address(b"\x11" * 20)

@@ -7,10 +7,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from rackstream.base.tables.layout import Layout
+from rackstream.domain.errors import TableRefused
 from rackstream.domain.signing.codec import gpu_id_of
-from rackstream.errors import TableRefused
-from rackstream.recordings.gpu_trace import Trace, TraceSeries, read_trace
-from rackstream.tables.layout import Layout
+from rackstream.oracle.recordings.gpu_trace import Trace, TraceSeries, read_trace
 from tests.support.search import searched
 
 HEADER = "value,timestamp_anon,container_ip\n"
@@ -187,7 +187,7 @@ def test_read_trace__other_tools__are_read(text, layout, busy):
 
 def test_read_trace__too_many_samples_once_repeated__is_refused_before_they_are(monkeypatch):
     """200 daily samples would be repeated every five minutes."""
-    monkeypatch.setattr("rackstream.recordings.gpu_trace.MAX_SAMPLES", 50_000)
+    monkeypatch.setattr("rackstream.oracle.recordings.gpu_trace.MAX_SAMPLES", 50_000)
     with pytest.raises(TableRefused, match=r"57,313 samples, but the limit is 50,000:"):
         trace_of(*regular_rows("a", interval=86_400, count=200))
 

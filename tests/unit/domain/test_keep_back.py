@@ -1,5 +1,5 @@
 from rackstream.domain.revenue.prepayments import Prepayment, divide_kept_down, uncovered_need
-from rackstream.types import DAY_SECONDS
+from rackstream.domain.types import DAY_SECONDS
 
 USD = 10**6
 QUARTER = range(100, 191)

@@ -6,7 +6,7 @@ import pytest
 
 from rackstream.domain.revenue.ledger.accruals import Accruals
 from rackstream.domain.revenue.revenue_audit import Payment, Source
-from rackstream.features.income.status import describe_status
+from rackstream.own.income.status import describe_status
 from tests.support.features.businesses import (
     DAYS,
     FIRST,

@@ -9,11 +9,11 @@ from eth_utils.crypto import keccak
 from hypothesis import given
 from hypothesis import strategies as st
 
+from rackstream.domain.errors import NotFound
 from rackstream.domain.signing.hashing import hash_leaf
 from rackstream.domain.signing.merkle import MerkleTree, merkle_root, verify_proof
 from rackstream.domain.signing.merkle_forest import merkle_roots
-from rackstream.errors import NotFound
-from rackstream.types import ZERO_DIGEST, Digest
+from rackstream.domain.types import ZERO_DIGEST, Digest
 from tests.support.search import searched
 
 digests = st.binary(min_size=32, max_size=32).map(Digest)

@@ -7,6 +7,7 @@ import pytest
 from eth_account import Account
 from eth_account.messages import encode_typed_data
 
+from rackstream.domain.errors import BadSignature, Incoherent, Malformed, Oversized
 from rackstream.domain.payments.model_statement import (
     Evaluation,
     ModelStatement,
@@ -15,8 +16,7 @@ from rackstream.domain.payments.model_statement import (
 )
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.domain.signing.signatures import Signer
-from rackstream.errors import BadSignature, Incoherent, Malformed, Oversized
-from rackstream.types import ZERO_DIGEST, Signature
+from rackstream.domain.types import ZERO_DIGEST, Signature
 
 OWNER = Signer(b"\x05" * 32)
 DOMAIN = model_domain(31_337, Signer(b"\x01" * 32).address)

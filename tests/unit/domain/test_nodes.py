@@ -5,7 +5,7 @@ import pytest
 from rackstream.domain.telemetry.gpu_set import GpuRecord
 from rackstream.domain.telemetry.gpu_table import GpuTable
 from rackstream.domain.telemetry.nodes import NodeCensus
-from rackstream.types import STILL_IN_SERVICE_MS
+from rackstream.domain.types import STILL_IN_SERVICE_MS
 from tests.support.features.gpu_leases import MIRA
 
 NOW = 1_800_000_000

@@ -1,6 +1,6 @@
 """The file in which the demo passes its trace to the agents."""
 
-from rackstream.recordings.files import load_trace, save_parsed
+from rackstream.oracle.recordings.files import load_trace, save_parsed
 
 
 def test_parsed_trace__saved_and_loaded__equals_the_table(tmp_path):

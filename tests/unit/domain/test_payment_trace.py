@@ -6,11 +6,11 @@ from fractions import Fraction
 
 import pytest
 
+from rackstream.domain.errors import Incoherent
 from rackstream.domain.payments.prices import Price
 from rackstream.domain.payments.receipts import NOBODY, Receipt
 from rackstream.domain.revenue.payment_trace import ExactTransfer, Part, PaymentTrace, Place
-from rackstream.errors import Incoherent
-from rackstream.types import Address, ClusterId, Digest
+from rackstream.domain.types import Address, ClusterId, Digest
 
 PAYER, GATEWAY = Address("0x" + "7" * 40), Address("0x" + "8" * 40)
 

@@ -10,12 +10,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from rackstream.domain.errors import Incoherent, Malformed, OutOfRange
 from rackstream.domain.payments.prices import Price, Quote, SignedQuote, gateway_domain
 from rackstream.domain.payments.receipts import Receipt, parse_receipt_id
 from rackstream.domain.payments.work import NO_MODEL, model_id_of
 from rackstream.domain.signing.signatures import Signer
-from rackstream.errors import Incoherent, Malformed, OutOfRange
-from rackstream.types import Address, ClusterId, Digest
+from rackstream.domain.types import Address, ClusterId, Digest
 
 DOMAIN = gateway_domain(31_337, Address("0x" + "11" * 20))
 OPERATOR = Signer(b"\x07" * 32)

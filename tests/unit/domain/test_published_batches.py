@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from rackstream.domain.errors import Incoherent, Malformed
 from rackstream.domain.payments.published_batches import (
     ENCODED_END,
     BatchKind,
@@ -22,8 +23,7 @@ from rackstream.domain.payments.published_batches import (
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.domain.signing.merkle import MerkleTree, verify_proof
 from rackstream.domain.signing.signatures import Signer
-from rackstream.errors import Incoherent, Malformed
-from rackstream.types import ZERO_DIGEST, Digest
+from rackstream.domain.types import ZERO_DIGEST, Digest
 
 LEAVES = sorted(keccak256(bytes([number])) for number in range(5))
 

@@ -4,10 +4,10 @@ from dataclasses import replace
 
 import pytest
 
+from rackstream.domain.errors import BadApiKey
 from rackstream.domain.payments.prices import gateway_domain
 from rackstream.domain.payments.receipts_token import MAX_TOKEN_SECONDS, ReceiptsToken
 from rackstream.domain.signing.signatures import Signer
-from rackstream.errors import BadApiKey
 
 PAYER, KEY, GATEWAY = (Signer(bytes([number]) * 32) for number in (1, 2, 3))
 DOMAIN = gateway_domain(31_337, PAYER.address)

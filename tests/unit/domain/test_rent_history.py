@@ -8,7 +8,7 @@ from rackstream.domain.revenue.ledger.ledger import Ledger
 from rackstream.domain.revenue.ledger.work import GpuTime
 from rackstream.domain.revenue.revenue_audit import Payment, Source
 from rackstream.domain.revenue.track_record import annual_change_bps, is_disrupted, is_down, outages
-from rackstream.features.history.messages import describe_outages
+from rackstream.invest.history.messages import describe_outages
 
 RENT = 2 * 10**6
 FIRST = 24 * 20_000

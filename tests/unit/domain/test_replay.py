@@ -7,13 +7,13 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from rackstream.domain.errors import InvalidInput
 from rackstream.domain.signing.codec import gpu_id_of, to_address
 from rackstream.domain.telemetry.figures import measure
 from rackstream.domain.telemetry.samples import canonical_samples
-from rackstream.errors import InvalidInput
-from rackstream.recordings.gpu_trace import Trace, read_trace
-from rackstream.recordings.replay import PowerModel, Replay, gpu_set_of_trace
-from rackstream.types import STILL_IN_SERVICE_MS, ClusterId
+from rackstream.domain.types import STILL_IN_SERVICE_MS, ClusterId
+from rackstream.oracle.recordings.gpu_trace import Trace, read_trace
+from rackstream.oracle.recordings.replay import PowerModel, Replay, gpu_set_of_trace
 from tests.support.search import searched
 
 POWER = PowerModel(idle_watts=100, peak_watts=700)

@@ -9,13 +9,13 @@ from eth_utils.crypto import keccak
 from hypothesis import given
 from hypothesis import strategies as st
 
+from rackstream.domain.errors import Duplicated, InvalidInput, NotFound, OutOfRange
 from rackstream.domain.signing.codec import to_address
 from rackstream.domain.signing.eip712 import oracle_domain
 from rackstream.domain.signing.merkle import verify_proof
 from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.domain.telemetry.reports import ClusterReport, Report, quorum
-from rackstream.errors import Duplicated, InvalidInput, NotFound, OutOfRange
-from rackstream.types import ZERO_DIGEST, ClusterId, Digest, Epoch
+from rackstream.domain.types import ZERO_DIGEST, ClusterId, Digest, Epoch
 from tests.support.search import searched
 
 ORACLE = to_address(b"\x33" * 20)

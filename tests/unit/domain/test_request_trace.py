@@ -8,12 +8,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from rackstream.base.tables.layout import Layout
+from rackstream.domain.errors import OutOfRange, TableRefused
 from rackstream.domain.payments.tokenizer import PromptSource, count_tokens
-from rackstream.errors import OutOfRange, TableRefused
-from rackstream.recordings.files import load_llm_trace
-from rackstream.recordings.request_trace import MAX_TOKENS, LlmRequest, read_llm_trace
-from rackstream.recordings.synthetic import self_made_llm_trace
-from rackstream.tables.layout import Layout
+from rackstream.oracle.recordings.files import load_llm_trace
+from rackstream.oracle.recordings.request_trace import MAX_TOKENS, LlmRequest, read_llm_trace
+from rackstream.oracle.recordings.synthetic import self_made_llm_trace
 from tests.support.required import recorded
 from tests.support.search import searched
 

@@ -12,7 +12,7 @@ from rackstream.domain.revenue.revenue_audit import (
     is_billing_known,
 )
 from rackstream.domain.telemetry.figures import ClusterFigures
-from rackstream.types import Address, ClusterId, Epoch
+from rackstream.domain.types import Address, ClusterId, Epoch
 
 RELATED = Address("0x70997970C51812dc3A010C7d01b50e0d17dc79C8")
 OTHER = Address("0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266")

@@ -6,6 +6,7 @@ from datetime import UTC, datetime
 
 import pytest
 
+from rackstream.domain.errors import Incoherent, Malformed, OutOfRange
 from rackstream.domain.telemetry.rules import (
     RULES,
     RuleDifference,
@@ -13,8 +14,7 @@ from rackstream.domain.telemetry.rules import (
     parse_schedule,
     schedule_of,
 )
-from rackstream.errors import Incoherent, Malformed, OutOfRange
-from rackstream.types import Epoch
+from rackstream.domain.types import Epoch
 
 ONLY_VERSION_1 = RuleSchedule({1: Epoch(0)})
 VERSION_2_FROM_100 = RuleSchedule({1: Epoch(0), 2: Epoch(100), 3: None})

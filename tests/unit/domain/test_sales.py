@@ -5,10 +5,10 @@ from random import Random
 
 import pytest
 
+from rackstream.domain.errors import InvalidInput
 from rackstream.domain.revenue.revenue_audit import Payment, Source
 from rackstream.domain.revenue.sale_note import SaleNote, find_notes
 from rackstream.domain.revenue.sales import Sale, SaleSource, cost_per_million_tokens_up, reconcile
-from rackstream.errors import InvalidInput
 
 DAYS = range(10, 15)
 

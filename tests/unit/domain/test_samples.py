@@ -12,6 +12,16 @@ from eth_utils.crypto import keccak
 from hypothesis import given
 from hypothesis import strategies as st
 
+from rackstream.domain.errors import (
+    BadSignature,
+    Duplicated,
+    Incoherent,
+    InvalidInput,
+    Malformed,
+    NotFound,
+    OutOfRange,
+    Oversized,
+)
 from rackstream.domain.signing.codec import to_address, to_hex
 from rackstream.domain.signing.eip712 import Eip712Domain, agent_domain
 from rackstream.domain.signing.merkle import verify_proof
@@ -29,17 +39,7 @@ from rackstream.domain.telemetry.samples import (
     sample_leaf,
     sign_batch,
 )
-from rackstream.errors import (
-    BadSignature,
-    Duplicated,
-    Incoherent,
-    InvalidInput,
-    Malformed,
-    NotFound,
-    OutOfRange,
-    Oversized,
-)
-from rackstream.types import UINT64_MAX, ZERO_DIGEST, ClusterId, EnergySource, GpuId
+from rackstream.domain.types import UINT64_MAX, ZERO_DIGEST, ClusterId, EnergySource, GpuId
 from tests.support.mangled import mangled_json
 from tests.support.search import searched
 

@@ -9,6 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from rackstream.domain.errors import NotFound, OutOfRange
 from rackstream.domain.signing.codec import address_bytes, to_address
 from rackstream.domain.signing.merkle import verify_proof
 from rackstream.domain.telemetry.blocks import BatchColumns
@@ -38,8 +39,7 @@ from rackstream.domain.telemetry.shards import (
     parse_shard_roots,
     split_roots,
 )
-from rackstream.errors import NotFound, OutOfRange
-from rackstream.types import UINT64_MAX, ZERO_DIGEST, EnergySource
+from rackstream.domain.types import UINT64_MAX, ZERO_DIGEST, EnergySource
 from tests.support.search import searched
 
 EPOCH = 472_222

@@ -8,7 +8,7 @@ from rackstream.domain.attestation import shared_gpus
 from rackstream.domain.attestation.shared_gpus import Listing, SharedGpus
 from rackstream.domain.telemetry.gpu_set import GpuRecord
 from rackstream.domain.telemetry.gpu_table import GpuTable
-from rackstream.types import STILL_IN_SERVICE_MS
+from rackstream.domain.types import STILL_IN_SERVICE_MS
 
 AGENT = "0x" + "11" * 20
 UUIDS = [f"GPU-{uuid.UUID(int=0xABC0 + number)}" for number in range(8)]

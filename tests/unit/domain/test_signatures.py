@@ -9,10 +9,10 @@ from eth_keys.datatypes import PrivateKey
 from hypothesis import given
 from hypothesis import strategies as st
 
+from rackstream.domain.errors import BadSignature, KeyRefused
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.domain.signing.signatures import Signer, recover, require_signer
-from rackstream.errors import BadSignature, KeyRefused
-from rackstream.types import Digest
+from rackstream.domain.types import Digest
 from tests.support.search import searched
 
 CURVE_ORDER = 0xFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFEBAAEDCE6AF48A03BBFD25E8CD0364141

@@ -11,8 +11,8 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric import ec, rsa
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
+from rackstream.domain.errors import InvalidInput
 from rackstream.domain.leases.ssh_key import parse_ssh_key
-from rackstream.errors import InvalidInput
 from tests.support.features.gpu_leases import public_key
 
 KEY = public_key(1)

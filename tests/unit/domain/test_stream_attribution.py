@@ -8,8 +8,13 @@ from fractions import Fraction
 from hypothesis import given
 from hypothesis import strategies as st
 
-from rackstream.domain.revenue.stream_attribution import NOBODY, Earner, Funding, StreamAttribution
-from rackstream.types import Address
+from rackstream.domain.revenue.stream.stream_attribution import (
+    NOBODY,
+    Earner,
+    Funding,
+    StreamAttribution,
+)
+from rackstream.domain.types import Address
 
 DAY = 86_400
 ANN, BOB, LENDER, TAKER, ANNS_NEW_WALLET = (Address(f"0x{digit * 40}") for digit in "12345")

@@ -4,7 +4,7 @@ from datetime import date
 
 import pytest
 
-from rackstream.domain.revenue.stream_days import span_of, stream_days
+from rackstream.domain.revenue.stream.stream_days import span_of, stream_days
 
 
 def days(first, last):

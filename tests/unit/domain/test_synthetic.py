@@ -4,9 +4,9 @@ import hashlib
 
 import pytest
 
-from rackstream.errors import OutOfRange
-from rackstream.recordings.gpu_trace import read_trace
-from rackstream.recordings.synthetic import self_made_rows, self_made_trace
+from rackstream.domain.errors import OutOfRange
+from rackstream.oracle.recordings.gpu_trace import read_trace
+from rackstream.oracle.recordings.synthetic import self_made_rows, self_made_trace
 
 
 def test_self_made_trace__default__is_labelled_and_resembles_a_cluster():

@@ -4,6 +4,7 @@ import pytest
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
+from rackstream.domain.errors import InvalidInput, OutOfRange
 from rackstream.domain.payments.tokenizer import (
     MAX_PROMPT_TOKENS,
     MESSAGE_TOKENS,
@@ -13,7 +14,6 @@ from rackstream.domain.payments.tokenizer import (
     prose,
     tokenize,
 )
-from rackstream.errors import InvalidInput, OutOfRange
 from tests.support.search import searched
 
 TEXT = """# Way of a dollar

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from rackstream import types
+from rackstream.domain import types
 
 CONTRACTS = Path(__file__).parents[3] / "contracts"
 

@@ -7,14 +7,14 @@ from unittest.mock import patch
 from hypothesis import given
 from hypothesis import strategies as st
 
+from rackstream.domain.errors import BadSignature
 from rackstream.domain.signing.eip712 import agent_domain
 from rackstream.domain.signing.merkle import merkle_root
 from rackstream.domain.signing.signatures import Signer
 from rackstream.domain.telemetry import verification
 from rackstream.domain.telemetry.packed_batches import PackedBatch
 from rackstream.domain.telemetry.samples import Sample, SampleBatch, sample_leaves, sign_batch
-from rackstream.errors import BadSignature
-from rackstream.types import EnergySource
+from rackstream.domain.types import EnergySource
 
 AGENT = Signer(bytes([1]) * 32)
 DOMAIN = agent_domain(31337, "0x" + "11" * 20)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from rackstream.domain.errors import Malformed
 from rackstream.domain.payments.voucher_batches import PackedVoucher, breakdown_of, unpack_vouchers
 from rackstream.domain.payments.vouchers import (
     Split,
@@ -14,8 +15,7 @@ from rackstream.domain.payments.vouchers import (
 from rackstream.domain.payments.work import Work
 from rackstream.domain.signing.codec import address_bytes
 from rackstream.domain.signing.signatures import Signer
-from rackstream.errors import Malformed
-from rackstream.types import Address, ClusterId, Digest
+from rackstream.domain.types import Address, ClusterId, Digest
 from tests.support.contracts.account_vouchers import pack_account_voucher
 
 DOMAIN = payments_domain(31337, Address("0x" + "9" * 40))

@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from rackstream.domain.errors import BadSignature, Malformed, OutOfRange
 from rackstream.domain.payments.vouchers import (
     MAX_PARTS,
     MAX_USD6,
@@ -18,8 +19,7 @@ from rackstream.domain.payments.vouchers import (
     voucher_message,
 )
 from rackstream.domain.signing.signatures import Signer
-from rackstream.errors import BadSignature, Malformed, OutOfRange
-from rackstream.types import Address, Signature
+from rackstream.domain.types import Address, Signature
 from tests.support.contracts.account_vouchers import account_voucher_message
 
 PAYMENTS = Address("0x5FbDB2315678afecb367f032d93F642f64180aa3")

@@ -6,9 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from rackstream.domain.errors import Incoherent
 from rackstream.domain.revenue.waterfall_replay import CostTerms, WaterfallReplay
-from rackstream.errors import Incoherent
-from rackstream.types import EPOCH_SECONDS, Address, Epoch
+from rackstream.domain.types import EPOCH_SECONDS, Address, Epoch
 from tests.model.waterfall import Debt, Terms, WaterfallModel
 
 FIRST = 472_000

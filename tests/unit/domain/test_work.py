@@ -8,7 +8,7 @@ from eth_utils.crypto import keccak
 
 from rackstream.domain.payments.work import NO_MODEL, Work, model_id_of
 from rackstream.domain.signing.codec import to_address
-from rackstream.types import ClusterId, Digest
+from rackstream.domain.types import ClusterId, Digest
 
 OWNER = to_address(b"\x0b" * 20)
 

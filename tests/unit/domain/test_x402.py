@@ -7,6 +7,14 @@ from typing import Any
 
 import pytest
 
+from rackstream.domain.errors import (
+    Duplicated,
+    Incoherent,
+    InvalidInput,
+    Malformed,
+    OutOfRange,
+    Oversized,
+)
 from rackstream.domain.payments.x402 import (
     MAX_HEADER_CHARACTERS,
     MAX_OFFERS,
@@ -20,7 +28,6 @@ from rackstream.domain.payments.x402 import (
     network_of,
 )
 from rackstream.domain.signing.codec import to_address
-from rackstream.errors import Duplicated, Incoherent, InvalidInput, Malformed, OutOfRange, Oversized
 
 ASSET = to_address(b"\x0a" * 20)
 CLUSTER = to_address(b"\x0b" * 20)

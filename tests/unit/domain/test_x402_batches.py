@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
+from rackstream.domain.errors import Incoherent, Malformed
 from rackstream.domain.payments.eip3009 import Authorization, credit_words
 from rackstream.domain.payments.x402_batches import ExactBatch
 from rackstream.domain.signing.codec import address_bytes
-from rackstream.errors import Incoherent, Malformed
-from rackstream.types import Address, Digest
+from rackstream.domain.types import Address, Digest
 
 PAY_TO = Address("0x" + "9" * 40)
 PAYER, OTHER = Address("0x" + "7" * 40), Address("0x" + "8" * 40)

@@ -5,11 +5,11 @@ from ape import chain
 from eth_account import Account
 
 import rackstream
+from rackstream.base.keys import WELL_KNOWN_ACCOUNTS
 from rackstream.chain.signer import AccountSigner
-from rackstream.errors import Conflict, InvalidInput, TransactionRefused
-from rackstream.features.clusters import gpu_models, template
-from rackstream.keys import WELL_KNOWN_ACCOUNTS
+from rackstream.domain.errors import Conflict, InvalidInput, TransactionRefused
 from rackstream.kit.local_node import NotLocal
+from rackstream.own.clusters import gpu_models, template
 from tests.support.features.crowd import crowd_of
 
 ALICE, BOB = WELL_KNOWN_ACCOUNTS[1:3]

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 from pandas import Series, date_range
 
-from rackstream.errors import InvalidInput
+from rackstream.domain.errors import InvalidInput
 from rackstream.library.simulating.daily_values import (
     DailyKeywords,
     DailyValues,

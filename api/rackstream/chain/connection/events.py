@@ -19,10 +19,10 @@ from rackstream.chain.record.journal import TransactionJournal
 from rackstream.chain.scanning.event_cache import EventCache
 from rackstream.chain.scanning.local_events import LocalEventCache
 from rackstream.chain.views import Block, Log
-from rackstream.errors import (
+from rackstream.domain.errors import (
     RackstreamError,
 )
-from rackstream.types import Address
+from rackstream.domain.types import Address
 
 _COMPARED_REQUESTS: Final = 10
 """The maximum number of requests to a second node for one range. More would slow a scan down."""

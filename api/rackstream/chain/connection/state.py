@@ -12,14 +12,14 @@ from rackstream.chain.abi import encode
 from rackstream.chain.node import Node, hex_bytes, integer
 from rackstream.chain.providers import Providers, tag
 from rackstream.chain.views import Block, Fees
-from rackstream.domain.signing.codec import to_hex
-from rackstream.domain.signing.hashing import keccak256
-from rackstream.errors import (
+from rackstream.domain.errors import (
     ChainTimeout,
     ContractReverted,
     NodeRefused,
 )
-from rackstream.types import Address
+from rackstream.domain.signing.codec import to_hex
+from rackstream.domain.signing.hashing import keccak256
+from rackstream.domain.types import Address
 
 PINNED_SECONDS: Final = 120.0
 """For this long after a receipt, reads ask for a block by number instead of for `latest`. A lagging

@@ -20,7 +20,7 @@ from rackstream.domain.payments.voucher_batches import (
 from rackstream.domain.payments.vouchers import Lock, payments_domain
 from rackstream.domain.payments.work import Work
 from rackstream.domain.signing.codec import to_address
-from rackstream.types import Address, ClusterId, Digest
+from rackstream.domain.types import Address, ClusterId, Digest
 
 
 class ModelRegistry(Contract):

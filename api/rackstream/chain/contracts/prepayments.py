@@ -11,12 +11,12 @@ from rackstream.chain.deployments import PREPAYMENTS
 from rackstream.chain.plan import Step
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
+from rackstream.domain.errors import ContractReverted, UndecodableAnswer
+from rackstream.domain.formatting import counted
 from rackstream.domain.revenue.prepayments import Prepaid, Prepayment
 from rackstream.domain.telemetry.epochs import epoch_end
 from rackstream.domain.terms import grave_risk
-from rackstream.errors import ContractReverted, UndecodableAnswer
-from rackstream.formatting import counted
-from rackstream.types import Epoch
+from rackstream.domain.types import Epoch
 
 BATCH: Final = 50
 """The number of prepayments that one transaction releases."""

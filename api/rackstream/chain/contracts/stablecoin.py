@@ -7,11 +7,11 @@ from itertools import pairwise
 
 from rackstream.chain.contracts.base import ZERO_ADDRESS, At, Contract
 from rackstream.chain.views import Log
+from rackstream.domain.errors import ContractReverted
 from rackstream.domain.payments.eip3009 import Authorization, ExactPayment
 from rackstream.domain.signing.eip712 import address_word
 from rackstream.domain.signing.hashing import keccak256
-from rackstream.errors import ContractReverted
-from rackstream.types import Address, Digest
+from rackstream.domain.types import Address, Digest
 
 # The overload with the signature as bytes; the other one takes r, s and v.
 _TRANSFER_WITH_AUTHORIZATION = (

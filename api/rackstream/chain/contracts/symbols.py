@@ -8,10 +8,10 @@ from collections.abc import Awaitable, Callable, Mapping
 from functools import cache
 from typing import Final
 
+from rackstream.base.concurrency import map_concurrently
 from rackstream.chain.contracts.core import ClusterRegistry, ClusterShare
-from rackstream.concurrency import map_concurrently
-from rackstream.errors import InvalidInput, NotFound, OutOfRange
-from rackstream.types import UINT32_MAX
+from rackstream.domain.errors import InvalidInput, NotFound, OutOfRange
+from rackstream.domain.types import UINT32_MAX
 
 _PARALLEL_CALLS: Final = 256
 

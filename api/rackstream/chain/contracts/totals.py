@@ -18,11 +18,11 @@ from typing import Final
 from rackstream.chain.contracts.base import ZERO_ADDRESS, Contract, DecodedEvent, merge_events
 from rackstream.chain.log_reader import RECENT_BLOCKS
 from rackstream.chain.platform import Platform
+from rackstream.domain.errors import ChainError
+from rackstream.domain.formatting import price, shares
 from rackstream.domain.signing.eip712 import word
 from rackstream.domain.telemetry.figures import ClusterFigures
-from rackstream.errors import ChainError
-from rackstream.formatting import price, shares
-from rackstream.types import Address
+from rackstream.domain.types import Address
 
 _RETRY_SECONDS: Final = (0.0, 0.1, 0.3, 0.6)
 

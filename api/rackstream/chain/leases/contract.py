@@ -7,7 +7,7 @@ from typing import NamedTuple
 from rackstream.chain.contracts import Contract
 from rackstream.chain.plan import Step
 from rackstream.domain.leases.lease_statement import LeaseStatement
-from rackstream.types import Address, ClusterId, Epoch
+from rackstream.domain.types import Address, ClusterId, Epoch
 
 
 class LeaseOffer(NamedTuple):

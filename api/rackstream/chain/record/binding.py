@@ -15,7 +15,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from rackstream.chain.plan import OutOfDate, Plan, Step, require_same_calls
-from rackstream.types import Address
+from rackstream.domain.types import Address
 
 _sent_by_program: Final = Counter[Address]()
 """How many transactions of each account this process has had mined."""

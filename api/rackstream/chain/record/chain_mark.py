@@ -11,10 +11,10 @@ import re
 from pathlib import Path
 from typing import Final
 
+from rackstream.base.files.atomic import write_atomically
 from rackstream.chain.client import ChainClient
 from rackstream.domain.signing.codec import to_hex
-from rackstream.files.atomic import write_atomically
-from rackstream.types import LOCAL_CHAIN_ID
+from rackstream.domain.types import LOCAL_CHAIN_ID
 
 FILE_NAME: Final = f"{LOCAL_CHAIN_ID}.mark"
 

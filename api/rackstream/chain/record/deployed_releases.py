@@ -18,8 +18,8 @@ from rackstream.chain.deployments import (
     Deployment,
     name_in,
 )
-from rackstream.errors import DeploymentError, DeploymentMissing
-from rackstream.types import LOCAL_CHAIN_ID
+from rackstream.domain.errors import DeploymentError, DeploymentMissing
+from rackstream.domain.types import LOCAL_CHAIN_ID
 
 _METADATA_BYTES: Final = 53
 """The length of the metadata that ends a contract's code. It contains the hash of the sources."""

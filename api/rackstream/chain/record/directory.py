@@ -25,16 +25,15 @@ import httpx
 import structlog
 from platformdirs import user_data_path
 
+from rackstream.base.concurrency import map_concurrently
+from rackstream.base.files.atomic import write_atomically
+from rackstream.base.files.ownership import acted_for, make_folder
+from rackstream.base.http.limited import AsyncLimitedClient
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import Authority, MetricsOracle
 from rackstream.chain.record.downloads import download, require_safe
 from rackstream.chain.roles import KYC_PROVIDER_ROLE
-from rackstream.concurrency import map_concurrently
-from rackstream.domain.signing.announcements import Announcement, Service
-from rackstream.domain.signing.codec import parse_json, parse_list, parse_object
-from rackstream.domain.signing.eip712 import TypedMessage
-from rackstream.domain.signing.signatures import require_signer
-from rackstream.errors import (
+from rackstream.domain.errors import (
     BadSignature,
     InvalidInput,
     NotAuthorised,
@@ -43,11 +42,12 @@ from rackstream.errors import (
     RackstreamError,
     reason_of,
 )
-from rackstream.files.atomic import write_atomically
-from rackstream.files.ownership import acted_for, make_folder
-from rackstream.http.limited import AsyncLimitedClient
-from rackstream.redaction import host_of
-from rackstream.types import Address
+from rackstream.domain.redaction import host_of
+from rackstream.domain.signing.announcements import Announcement, Service
+from rackstream.domain.signing.codec import parse_json, parse_list, parse_object
+from rackstream.domain.signing.eip712 import TypedMessage
+from rackstream.domain.signing.signatures import require_signer
+from rackstream.domain.types import Address
 
 _log = structlog.get_logger(__name__)
 

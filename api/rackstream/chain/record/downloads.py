@@ -7,8 +7,8 @@ from typing import Final
 
 import httpx
 
-from rackstream.errors import ConfigurationError
-from rackstream.http.limited import LimitedClient
+from rackstream.base.http.limited import LimitedClient
+from rackstream.domain.errors import ConfigurationError
 
 MAX_BYTES: Final = 16 * 1024 * 1024
 """The maximum size of a deployment record. It is enough for 20,000 clusters' share contracts."""

@@ -26,14 +26,14 @@ from typing import Final, NamedTuple, Self
 
 from platformdirs import user_cache_path, user_data_path
 
+from rackstream.base.files.atomic import write_atomically
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.log_reader import LogFilter
 from rackstream.chain.plan import Step
 from rackstream.chain.views import Log
+from rackstream.domain.errors import Unavailable
 from rackstream.domain.signing.codec import to_hex
-from rackstream.errors import Unavailable
-from rackstream.files.atomic import write_atomically
-from rackstream.types import Address
+from rackstream.domain.types import Address
 
 KEPT_NONCES: Final = 16
 

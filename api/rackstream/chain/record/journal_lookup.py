@@ -13,8 +13,8 @@ from rackstream.chain.client import ChainClient
 from rackstream.chain.node import hex_bytes
 from rackstream.chain.record.journal import Entry, Unresolved
 from rackstream.chain.views import TransactionReceipt
-from rackstream.errors import NodeRefused
-from rackstream.types import DAY_SECONDS, Address
+from rackstream.domain.errors import NodeRefused
+from rackstream.domain.types import DAY_SECONDS, Address
 
 _SEARCH_BLOCKS: Final = 32
 """On a node without past state, a transaction is sought in this many blocks after its signing."""

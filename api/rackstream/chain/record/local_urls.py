@@ -11,8 +11,8 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Final
 
-from rackstream.files.atomic import write_atomically
-from rackstream.types import LOCAL_CHAIN_ID
+from rackstream.base.files.atomic import write_atomically
+from rackstream.domain.types import LOCAL_CHAIN_ID
 
 FILE_NAME: Final = f"{LOCAL_CHAIN_ID}.urls"
 

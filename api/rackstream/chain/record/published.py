@@ -23,16 +23,21 @@ from pathlib import Path
 import httpx
 from platformdirs import user_data_path
 
+from rackstream.base.http.limited import ResponseTooLarge
+from rackstream.base.option_names import option
 from rackstream.chain import deployments
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.platform import Platform
 from rackstream.chain.record import downloads
 from rackstream.chain.record.verification import RecordMismatch, findings
-from rackstream.errors import ConfigurationError, DeploymentMalformed, DeploymentMissing, reason_of
-from rackstream.http.limited import ResponseTooLarge
-from rackstream.option_names import option
-from rackstream.redaction import host_of
+from rackstream.domain.errors import (
+    ConfigurationError,
+    DeploymentMalformed,
+    DeploymentMissing,
+    reason_of,
+)
+from rackstream.domain.redaction import host_of
 
 
 async def verified_folder(client: ChainClient, url: str, warn: Callable[[str], None]) -> Path:

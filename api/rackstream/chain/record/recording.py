@@ -25,8 +25,8 @@ from rackstream.chain.node import hex_bytes, integer
 from rackstream.chain.platform import Platform
 from rackstream.chain.record import chain_mark
 from rackstream.chain.record.verification import created_address, hash_of
-from rackstream.errors import ChainUnavailable, DeploymentError
-from rackstream.types import Address
+from rackstream.domain.errors import ChainUnavailable, DeploymentError
+from rackstream.domain.types import Address
 
 _MAX_READ_BLOCKS: Final = 1_000
 """The most blocks that are read to find a creation if the node has pruned their state. A creation

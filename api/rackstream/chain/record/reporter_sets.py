@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Sequence
 
 from rackstream.chain.platform import Platform
-from rackstream.types import Address
+from rackstream.domain.types import Address
 
 
 class ReporterSets:

@@ -11,17 +11,17 @@ from typing import Final
 
 import rlp  # type: ignore[import-untyped]
 
+from rackstream.base.option_names import option
 from rackstream.chain.abi import encode_arguments
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contract_releases import ReleasedContract
 from rackstream.chain.deployments import Argument, ContractRecord, Deployment
 from rackstream.chain.node import hex_bytes
 from rackstream.chain.platform import Platform
+from rackstream.domain.errors import DeploymentError
 from rackstream.domain.signing.codec import address_bytes, parse_address, to_address, to_hex
 from rackstream.domain.signing.hashing import keccak256
-from rackstream.errors import DeploymentError
-from rackstream.option_names import option
-from rackstream.types import LOCAL_CHAIN_ID, Address
+from rackstream.domain.types import LOCAL_CHAIN_ID, Address
 
 _AT_A_TIME: Final = 4
 """How many contracts are checked at once. It is low because public nodes have rate limits."""

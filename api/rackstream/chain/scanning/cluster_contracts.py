@@ -9,8 +9,8 @@ from typing import Any
 from rackstream.chain.abi import contract_abi
 from rackstream.chain.call_program import CodeRunner, call_all
 from rackstream.chain.deployments import Deployment
-from rackstream.errors import UndecodableAnswer
-from rackstream.types import Address
+from rackstream.domain.errors import UndecodableAnswer
+from rackstream.domain.types import Address
 
 
 async def cluster_contracts(

@@ -23,6 +23,8 @@ from typing import Any, Final, Protocol
 
 from platformdirs import user_cache_path
 
+from rackstream.base.concurrency import cancel
+from rackstream.base.files.presence import exists
 from rackstream.chain.block_time import SETTLED, Span
 from rackstream.chain.call_program import CodeRunner
 from rackstream.chain.deployments import Deployment
@@ -38,16 +40,14 @@ from rackstream.chain.scanning.event_tables import (
 )
 from rackstream.chain.scanning.rescans import Rescans
 from rackstream.chain.views import Block, Log
-from rackstream.concurrency import cancel
-from rackstream.errors import (
+from rackstream.domain.errors import (
     ChainError,
     EventsUnavailable,
     NodeRefused,
     RackstreamError,
     Unavailable,
 )
-from rackstream.files.presence import exists
-from rackstream.types import Address
+from rackstream.domain.types import Address
 
 _ALIGNED_BLOCKS: Final = 256
 """The cached range is extended in steps of this many blocks, not with every new block."""

@@ -11,7 +11,7 @@ import sqlite3
 import time
 from typing import Final
 
-from rackstream.types import DAY_SECONDS
+from rackstream.domain.types import DAY_SECONDS
 
 MAX_PER_DAY: Final = 2
 """One scan follows the gap at once. The other is for a node that has recovered since."""

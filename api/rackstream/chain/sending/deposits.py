@@ -7,8 +7,8 @@ from typing import Final
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import InferencePayments
 from rackstream.chain.views import Channel
-from rackstream.formatting import price, utc
-from rackstream.types import DAY_SECONDS, Address
+from rackstream.domain.formatting import price, utc
+from rackstream.domain.types import DAY_SECONDS, Address
 
 _FIRST_SEARCH_BLOCKS: Final = 8_192
 

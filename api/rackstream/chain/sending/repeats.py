@@ -7,8 +7,8 @@ from typing import Final, NamedTuple
 
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Log
-from rackstream.formatting import utc
-from rackstream.types import DAY_SECONDS
+from rackstream.domain.formatting import utc
+from rackstream.domain.types import DAY_SECONDS
 
 _RETRY_SECONDS: Final = 5 * DAY_SECONDS
 """A retry can follow a long weekend. Weekly payments are further apart."""

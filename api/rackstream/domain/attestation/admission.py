@@ -31,12 +31,12 @@ from rackstream.domain.attestation.verifier import (
     check_report,
     roots_of,
 )
+from rackstream.domain.errors import WrongAgent
 from rackstream.domain.signing.codec import address_bytes, gpu_id_of
 from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.domain.telemetry.epochs import EPOCH_MS, epoch_window_ms
 from rackstream.domain.telemetry.roster import Roster
-from rackstream.errors import WrongAgent
-from rackstream.types import ClusterId, Digest, Epoch, GpuId
+from rackstream.domain.types import ClusterId, Digest, Epoch, GpuId
 
 NO_REPORT: Final = "its agent sent no attestation report for its chip"
 

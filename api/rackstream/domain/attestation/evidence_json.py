@@ -12,7 +12,7 @@ from base64 import b64decode
 from typing import Final
 
 from rackstream.domain.attestation.verifier import Evidence, ReportRefused
-from rackstream.errors import InvalidInput
+from rackstream.domain.errors import InvalidInput
 
 _PEM: Final = re.compile(
     rb"-----BEGIN CERTIFICATE-----([A-Za-z0-9+/=\s]*+)-----END CERTIFICATE-----"

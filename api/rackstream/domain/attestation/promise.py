@@ -14,10 +14,10 @@ from enum import StrEnum
 from itertools import pairwise
 from typing import Final, NamedTuple
 
+from rackstream.domain.errors import Duplicated, Malformed
 from rackstream.domain.telemetry.gpu_set import GpuRecord
 from rackstream.domain.telemetry.rules import RuleSchedule
-from rackstream.errors import Duplicated, Malformed
-from rackstream.types import Epoch
+from rackstream.domain.types import Epoch
 
 _SUFFIXED: Final = re.compile(r"(.+)\+(G[A-Z][0-9]{3}|[0-9A-F]{16})")
 _PDI_DIGITS: Final = 16

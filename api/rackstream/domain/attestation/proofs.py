@@ -21,6 +21,8 @@ from hashlib import sha256
 from typing import Any, Final, NamedTuple
 
 from rackstream.domain.attestation.verifier import Evidence
+from rackstream.domain.errors import BadSignature, InvalidInput, Malformed, Oversized
+from rackstream.domain.formatting import counted
 from rackstream.domain.signing.codec import (
     parse_address,
     parse_hex,
@@ -32,9 +34,7 @@ from rackstream.domain.signing.codec import (
 from rackstream.domain.signing.eip712 import Eip712Domain, TypedMessage, address_word, word
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.domain.signing.signatures import Signer, recover, require_signer
-from rackstream.errors import BadSignature, InvalidInput, Malformed, Oversized
-from rackstream.formatting import counted
-from rackstream.types import (
+from rackstream.domain.types import (
     SIGNATURE_BYTES,
     UINT32_MAX,
     Address,

@@ -18,9 +18,9 @@ from dataclasses import dataclass
 from itertools import combinations
 from typing import Final, NamedTuple
 
+from rackstream.domain.formatting import LAST_DATE, counted, utc
 from rackstream.domain.telemetry.gpu_table import GpuTable
-from rackstream.formatting import LAST_DATE, counted, utc
-from rackstream.types import STILL_IN_SERVICE_MS
+from rackstream.domain.types import STILL_IN_SERVICE_MS
 
 _MAKERS_NAME: Final = re.compile(
     rb" *(?:gpu-)?([0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}|\d{10,}|pcb\d{6}-\d{4})"

@@ -29,8 +29,8 @@ from cryptography.hazmat.primitives.asymmetric.utils import encode_dss_signature
 from cryptography.hazmat.primitives.hashes import SHA384
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
-from rackstream.errors import InvalidInput
-from rackstream.types import LOCAL_CHAIN_ID
+from rackstream.domain.errors import InvalidInput
+from rackstream.domain.types import LOCAL_CHAIN_ID
 
 NVIDIA_ROOT: Final = bytes.fromhex(
     "030e4c14a33bf8a5626658db4129607e4cbf4519c4412716f4"

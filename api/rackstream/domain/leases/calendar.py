@@ -13,7 +13,7 @@ from itertools import accumulate
 from typing import Protocol
 
 from rackstream.domain.leases.gpu_lease import GpuLease
-from rackstream.types import Address, Epoch, GpuId
+from rackstream.domain.types import Address, Epoch, GpuId
 
 
 class Booking(Protocol):

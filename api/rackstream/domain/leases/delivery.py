@@ -19,7 +19,7 @@ from rackstream.domain.telemetry.epochs import epoch_window_ms
 from rackstream.domain.telemetry.figures import MeasureGpu
 from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.domain.telemetry.samples import Sample, canonical_samples
-from rackstream.types import EPOCH_SECONDS, Epoch, GpuId
+from rackstream.domain.types import EPOCH_SECONDS, Epoch, GpuId
 
 
 def assign_gpus(leases: Iterable[GpuLease], epoch: Epoch) -> dict[int, frozenset[GpuId]]:

@@ -18,7 +18,7 @@ from rackstream.domain.leases.calendar import GpuCalendar
 from rackstream.domain.leases.gpu_lease import GpuLease, Placement
 from rackstream.domain.telemetry.epochs import EPOCH_MS
 from rackstream.domain.telemetry.gpu_set import GpuRecord
-from rackstream.types import Address, Epoch, GpuId
+from rackstream.domain.types import Address, Epoch, GpuId
 
 
 def choose_gpus(

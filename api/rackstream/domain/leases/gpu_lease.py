@@ -6,9 +6,9 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
+from rackstream.domain.errors import InvalidInput
 from rackstream.domain.leases.ssh_key import SshKey, parse_ssh_key
-from rackstream.errors import InvalidInput
-from rackstream.types import BPS, Address, ClusterId, Digest, Epoch, GpuId
+from rackstream.domain.types import BPS, Address, ClusterId, Digest, Epoch, GpuId
 
 RENEWS: Final = b" renews="
 """A published SSH key can end with this comment and a lease's id. See `GpuLease.renews`."""

@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 from rackstream.domain.signing.codec import parse_hex, parse_object, parse_uint
 from rackstream.domain.signing.eip712 import Eip712Domain, TypedMessage
-from rackstream.types import SIGNATURE_BYTES, UINT32_MAX, Address, Epoch, Signature
+from rackstream.domain.types import SIGNATURE_BYTES, UINT32_MAX, Address, Epoch, Signature
 
 _FIELDS: Final = (
     ("leaseId", "uint256"),

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from hashlib import sha256
 from typing import Final
 
-from rackstream.errors import InvalidInput, OutOfRange, Oversized
+from rackstream.domain.errors import InvalidInput, OutOfRange, Oversized
 
 MAX_KEY_BYTES: Final = 2_048
 """The maximum size of an SSH key that `Leases.setKey` accepts."""

@@ -12,11 +12,11 @@ from __future__ import annotations
 from base64 import urlsafe_b64decode, urlsafe_b64encode
 from typing import Final
 
+from rackstream.domain.errors import BadApiKey, KeyRefused
 from rackstream.domain.signing.codec import address_bytes, to_address
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.domain.signing.signatures import Signer
-from rackstream.errors import BadApiKey, KeyRefused
-from rackstream.types import Address
+from rackstream.domain.types import Address
 
 PREFIX: Final = "rk_"
 API_KEY_CHARS: Final = 78

@@ -12,7 +12,7 @@ from typing import Final
 from rackstream.domain.payments.eip3009 import AUTHORIZATION_FIELDS
 from rackstream.domain.signing.eip712 import Eip712Domain, TypedMessage, address_word, word
 from rackstream.domain.signing.hashing import keccak256
-from rackstream.types import Address, Digest
+from rackstream.domain.types import Address, Digest
 
 _OFFSET: Final = 3 * 32
 

@@ -14,6 +14,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+from rackstream.domain.errors import Malformed, OutOfRange, Oversized
 from rackstream.domain.payments.receipts import RECEIPT_ID_BYTES
 from rackstream.domain.payments.work import Work
 from rackstream.domain.signing.codec import (
@@ -29,8 +30,7 @@ from rackstream.domain.signing.eip712 import Eip712Domain, TypedMessage, address
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.domain.signing.signatures import Signer
 from rackstream.domain.signing.wrapped_signature import is_wrapped, unwrapped
-from rackstream.errors import Malformed, OutOfRange, Oversized
-from rackstream.types import UINT256_MAX, Address, Digest
+from rackstream.domain.types import UINT256_MAX, Address, Digest
 
 MAX_VALUE_USD6: Final = 2**56 - 1
 """The largest payment that the settler accepts."""

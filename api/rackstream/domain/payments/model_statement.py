@@ -16,6 +16,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+from rackstream.domain.errors import Incoherent, Malformed, Oversized
 from rackstream.domain.payments.prices import MAX_MODEL_CHARS
 from rackstream.domain.payments.work import model_id_of
 from rackstream.domain.signing.codec import (
@@ -30,8 +31,7 @@ from rackstream.domain.signing.codec import (
 from rackstream.domain.signing.eip712 import Eip712Domain, TypedMessage
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.domain.signing.signatures import require_signer
-from rackstream.errors import Incoherent, Malformed, Oversized
-from rackstream.types import SIGNATURE_BYTES, ZERO_DIGEST, Address, Digest, Signature
+from rackstream.domain.types import SIGNATURE_BYTES, ZERO_DIGEST, Address, Digest, Signature
 
 MAX_TEXT_CHARS: Final = 4_096
 MAX_ENTRIES: Final = 1_024

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from functools import lru_cache
 from typing import Any, Final
 
+from rackstream.domain.errors import Incoherent, Malformed
 from rackstream.domain.payments.work import Work, model_id_of
 from rackstream.domain.signing.codec import (
     parse_address,
@@ -21,8 +22,15 @@ from rackstream.domain.signing.codec import (
 from rackstream.domain.signing.eip712 import Eip712Domain, TypedMessage
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.domain.signing.signatures import recover
-from rackstream.errors import Incoherent, Malformed
-from rackstream.types import BPS, SIGNATURE_BYTES, UINT32_MAX, Address, ClusterId, Digest, Signature
+from rackstream.domain.types import (
+    BPS,
+    SIGNATURE_BYTES,
+    UINT32_MAX,
+    Address,
+    ClusterId,
+    Digest,
+    Signature,
+)
 
 MILLION: Final = 10**6
 

@@ -19,6 +19,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any, Final
 
+from rackstream.domain.errors import Incoherent, Malformed
 from rackstream.domain.signing.codec import (
     parse_address,
     parse_digest,
@@ -27,8 +28,7 @@ from rackstream.domain.signing.codec import (
     to_hex,
 )
 from rackstream.domain.signing.merkle import merkle_root
-from rackstream.errors import Incoherent, Malformed
-from rackstream.types import Address, Digest
+from rackstream.domain.types import Address, Digest
 
 BATCH_ID_PATTERN: Final = "(?:x402-)?[1-9][0-9]{0,17}"
 """A batch id, such as `7` or `x402-7`. Voucher batches and x402 batches are numbered separately."""

@@ -11,6 +11,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Final
 
+from rackstream.domain.errors import Malformed
 from rackstream.domain.payments.prices import MAX_MODEL_CHARS, MAX_PRICE, Price, model_hash
 from rackstream.domain.payments.vouchers import MAX_USD6
 from rackstream.domain.signing.codec import (
@@ -22,8 +23,7 @@ from rackstream.domain.signing.codec import (
     to_hex,
 )
 from rackstream.domain.signing.eip712 import Eip712Domain, TypedMessage
-from rackstream.errors import Malformed
-from rackstream.types import UINT32_MAX, Address, ClusterId, Digest
+from rackstream.domain.types import UINT32_MAX, Address, ClusterId, Digest
 
 RECEIPT_ID_BYTES: Final = 16
 

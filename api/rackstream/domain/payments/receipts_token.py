@@ -14,12 +14,12 @@ from base64 import urlsafe_b64decode, urlsafe_b64encode
 from dataclasses import dataclass, field
 from typing import Final
 
+from rackstream.domain.errors import BadApiKey, BadSignature
+from rackstream.domain.formatting import duration, utc
 from rackstream.domain.signing.codec import address_bytes, to_address
 from rackstream.domain.signing.eip712 import Eip712Domain, TypedMessage
 from rackstream.domain.signing.signatures import Signer, require_signer
-from rackstream.errors import BadApiKey, BadSignature
-from rackstream.formatting import duration, utc
-from rackstream.types import SIGNATURE_BYTES, Address, Digest
+from rackstream.domain.types import SIGNATURE_BYTES, Address, Digest
 
 PREFIX: Final = "rr_"
 

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from rackstream.domain.payments.deposits import bound_nonce, receive_message
 from rackstream.domain.payments.eip3009 import MAX_TIME
 from rackstream.domain.signing.eip712 import Eip712Domain, TypedMessage
-from rackstream.types import Address, Digest
+from rackstream.domain.types import Address, Digest
 
 VALID_BEFORE = MAX_TIME
 """The expiry time of a refund. It is the maximum time, so refunds never expire."""

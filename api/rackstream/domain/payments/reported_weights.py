@@ -16,8 +16,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final, Literal, Self
 
+from rackstream.domain.errors import Malformed
 from rackstream.domain.payments.model_statement import ModelStatement
-from rackstream.errors import Malformed
 
 # The first file is the model itself; the others process images.
 _FILE: Final = re.compile(r"^FROM .*\bsha256[-:]([0-9a-f]{64})$", re.MULTILINE)

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from rackstream.domain.signing.codec import parse_address
-from rackstream.types import Address
+from rackstream.domain.types import Address
 
 MAX_DAYS: Final = 366
 DEFAULT_DAYS: Final = 30

@@ -13,7 +13,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final
 
-from rackstream.errors import InvalidInput, OutOfRange
+from rackstream.domain.errors import InvalidInput, OutOfRange
 
 MESSAGE_TOKENS: Final = 3
 """The tokens that each chat message adds to its content: one each for role, start and end."""

@@ -9,13 +9,13 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
+from rackstream.domain.errors import BadSignature, Malformed
 from rackstream.domain.payments.vouchers import Allocation, Split, voucher_message
 from rackstream.domain.payments.work import Work
 from rackstream.domain.signing.codec import address_bytes, to_address
 from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.domain.signing.signatures import recover
-from rackstream.errors import BadSignature, Malformed
-from rackstream.types import Address
+from rackstream.domain.types import Address
 
 _BY_CONTRACT: Final = 0x80
 _KEY_TAIL: Final = 2**40 - 1

@@ -10,6 +10,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import astuple, dataclass, field
 from typing import Any, Final
 
+from rackstream.domain.errors import BadSignature, OutOfRange
 from rackstream.domain.signing.codec import (
     address_bytes,
     parse_address,
@@ -20,8 +21,7 @@ from rackstream.domain.signing.codec import (
 )
 from rackstream.domain.signing.eip712 import Eip712Domain, TypedMessage
 from rackstream.domain.signing.signatures import Signer, require_signer
-from rackstream.errors import BadSignature, OutOfRange
-from rackstream.types import DAY_SECONDS, SIGNATURE_BYTES, UINT64_MAX, Address, Signature
+from rackstream.domain.types import DAY_SECONDS, SIGNATURE_BYTES, UINT64_MAX, Address, Signature
 
 MAX_USD6: Final = 2**56 - 1
 """The largest cumulative amount of a channel or voucher."""

@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 from rackstream.domain.signing.eip712 import address_word, word
 from rackstream.domain.signing.hashing import keccak256
-from rackstream.types import Address, ClusterId, Digest
+from rackstream.domain.types import Address, ClusterId, Digest
 
 NO_MODEL: Final = Digest(bytes(32))
 """The model id of a payment that names no registered model, and so owes no royalty."""

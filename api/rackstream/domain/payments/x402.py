@@ -29,9 +29,9 @@ from typing import Any, Final
 
 from pydantic_core import to_json
 
+from rackstream.domain.errors import Duplicated, Incoherent, Malformed, Oversized
 from rackstream.domain.signing.codec import parse_address, parse_object, parse_uint
-from rackstream.errors import Duplicated, Incoherent, Malformed, Oversized
-from rackstream.types import UINT32_MAX, UINT256_MAX, Address
+from rackstream.domain.types import UINT32_MAX, UINT256_MAX, Address
 
 X402_VERSION: Final = 2
 

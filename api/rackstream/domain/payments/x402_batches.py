@@ -7,11 +7,11 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
+from rackstream.domain.errors import Incoherent, Malformed
+from rackstream.domain.formatting import price
 from rackstream.domain.payments.eip3009 import Authorization
 from rackstream.domain.signing.codec import to_address
-from rackstream.errors import Incoherent, Malformed
-from rackstream.formatting import price
-from rackstream.types import Address
+from rackstream.domain.types import Address
 
 _AMOUNT: Final = 2**96 - 1
 _CREDIT: Final = 2**64 - 1

@@ -19,7 +19,7 @@ from rackstream.domain.revenue.debt_service import (
     interest_up,
 )
 from rackstream.domain.revenue.waterfall_replay import CostTerms
-from rackstream.types import BPS, DAY_SECONDS, EPOCH_SECONDS
+from rackstream.domain.types import BPS, DAY_SECONDS, EPOCH_SECONDS
 
 COST_SCALE: Final = EPOCH_SECONDS * 1_000 * BPS
 """Costs in 10⁻⁶ dollars are multiplied by this, so that every formula gives an integer."""

@@ -2,8 +2,8 @@
 
 from typing import Final
 
-from rackstream.formatting import UNIT
-from rackstream.types import BPS
+from rackstream.domain.formatting import UNIT
+from rackstream.domain.types import BPS
 
 MAX_LOANS: Final = 4
 

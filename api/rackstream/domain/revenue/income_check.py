@@ -31,7 +31,7 @@ from rackstream.domain.revenue.ledger.work import overlap
 from rackstream.domain.revenue.outlook.assumptions import rent_after_down
 from rackstream.domain.revenue.plausibility import MeteredHour, hidden_gpu_seconds
 from rackstream.domain.revenue.revenue_audit import Payment
-from rackstream.types import BPS, DAY_HOURS, EPOCH_SECONDS
+from rackstream.domain.types import BPS, DAY_HOURS, EPOCH_SECONDS
 
 MIN_BPS: Final = 6_000
 MATCH_BPS: Final = 7_500

@@ -12,14 +12,14 @@ from enum import StrEnum
 from fractions import Fraction
 from typing import Any, Final
 
+from rackstream.domain.errors import Incoherent, Malformed
+from rackstream.domain.formatting import price, small_dollars
 from rackstream.domain.payments.receipts import Receipt
 from rackstream.domain.signing.codec import parse_digest, parse_hex, parse_object, to_hex
 from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.domain.signing.merkle import verify_proof
 from rackstream.domain.signing.signatures import require_signer
-from rackstream.errors import Incoherent, Malformed
-from rackstream.formatting import price, small_dollars
-from rackstream.types import SIGNATURE_BYTES, Address, Digest, Signature
+from rackstream.domain.types import SIGNATURE_BYTES, Address, Digest, Signature
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.domain.telemetry.figures import ClusterFigures
-from rackstream.types import Epoch
+from rackstream.domain.types import Epoch
 
 HOURS: Final = 24
 """Energy is checked over this many hours, because single hours are too noisy."""

@@ -10,7 +10,7 @@ from typing import Final
 from rackstream.domain.revenue.outside_income import is_kept_back, kept_back_line, unpack_line
 from rackstream.domain.revenue.revenue_audit import Payment, Source
 from rackstream.domain.telemetry.epochs import epoch_at
-from rackstream.types import DAY_HOURS, DAY_SECONDS, Address
+from rackstream.domain.types import DAY_HOURS, DAY_SECONDS, Address
 
 MIN_USD6: Final = 100 * 10**6
 MAX_DAYS: Final = 6 * 366

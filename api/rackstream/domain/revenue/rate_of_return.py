@@ -10,7 +10,7 @@ from decimal import Context, Decimal, localcontext
 from itertools import pairwise
 from typing import Final, NamedTuple
 
-from rackstream.types import BPS, DAY_SECONDS, YEAR_SECONDS
+from rackstream.domain.types import BPS, DAY_SECONDS, YEAR_SECONDS
 
 MIN_DAYS: Final = 90
 """A shorter period is not annualised: a spread of 2 % in one week would read as −65 % a year."""

@@ -12,7 +12,7 @@ from itertools import pairwise
 from typing import Final
 
 from rackstream.domain.revenue.debt_service import PERIOD_SECONDS
-from rackstream.types import BPS, YEAR_SECONDS
+from rackstream.domain.types import BPS, YEAR_SECONDS
 
 
 def level_payments(rate_bps: int, periods: int) -> tuple[int, ...]:

@@ -22,7 +22,7 @@ from itertools import pairwise
 from struct import Struct
 from typing import Final
 
-from rackstream.errors import InvalidInput, Malformed, OutOfRange
+from rackstream.domain.errors import InvalidInput, Malformed, OutOfRange
 
 MAX_COUNT: Final = 10**15
 MAX_MODEL_BYTES: Final = 200

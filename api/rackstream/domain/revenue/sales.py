@@ -16,7 +16,7 @@ from math import ceil
 from typing import Final, NamedTuple
 
 from rackstream.domain.revenue.revenue_audit import Payment, Source
-from rackstream.types import Address
+from rackstream.domain.types import Address
 
 LOOKBACK_DAYS: Final = 3
 """Charges of this many days before a period may explain money that is collected in it."""

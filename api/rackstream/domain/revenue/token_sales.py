@@ -11,7 +11,7 @@ from math import ceil, floor
 from typing import Final, NamedTuple
 
 from rackstream.domain.payments.prices import MILLION
-from rackstream.types import EPOCH_SECONDS
+from rackstream.domain.types import EPOCH_SECONDS
 
 MAX_INPUT_PER_SECOND: Final = 300_000
 MAX_OUTPUT_PER_SECOND: Final = 30_000

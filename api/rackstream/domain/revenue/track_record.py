@@ -12,7 +12,7 @@ from rackstream.domain.revenue.ledger.entries import Earnings
 from rackstream.domain.revenue.ledger.ledger import Ledger
 from rackstream.domain.revenue.ledger.work import GpuTime
 from rackstream.domain.telemetry.figures import ClusterFigures
-from rackstream.types import BPS, DAY_HOURS, EPOCH_SECONDS, Epoch
+from rackstream.domain.types import BPS, DAY_HOURS, EPOCH_SECONDS, Epoch
 
 MIN_TREND_MONTHS: Final = 4
 

@@ -17,8 +17,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from fractions import Fraction
 
-from rackstream.errors import Incoherent
-from rackstream.types import BPS, EPOCH_SECONDS, GRACE_SECONDS, Address, Epoch
+from rackstream.domain.errors import Incoherent
+from rackstream.domain.types import BPS, EPOCH_SECONDS, GRACE_SECONDS, Address, Epoch
 
 
 @dataclass(frozen=True, slots=True)

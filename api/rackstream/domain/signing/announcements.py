@@ -6,6 +6,7 @@ import re
 from dataclasses import dataclass
 from typing import Any, Final, Literal, get_args
 
+from rackstream.domain.errors import Malformed
 from rackstream.domain.signing.codec import (
     parse_address,
     parse_hex,
@@ -15,8 +16,7 @@ from rackstream.domain.signing.codec import (
 )
 from rackstream.domain.signing.eip712 import Eip712Domain, TypedMessage
 from rackstream.domain.signing.hashing import keccak256
-from rackstream.errors import Malformed
-from rackstream.types import LOCAL_CHAIN_ID, UINT32_MAX, Address
+from rackstream.domain.types import LOCAL_CHAIN_ID, UINT32_MAX, Address
 
 Service = Literal["reporter", "gateway", "admissions", "party"]
 

@@ -9,9 +9,9 @@ from typing import Any
 
 from pydantic_core import from_json
 
+from rackstream.domain.errors import Malformed, MistypedAddress, OutOfRange
 from rackstream.domain.signing.hashing import keccak256
-from rackstream.errors import Malformed, MistypedAddress, OutOfRange
-from rackstream.types import JSON_SAFE_INTEGER, UINT64_MAX, Address, Digest, GpuId
+from rackstream.domain.types import JSON_SAFE_INTEGER, UINT64_MAX, Address, Digest, GpuId
 
 _BYTE_ORDER_MARK = b"\xef\xbb\xbf"
 _HEX = re.compile(r"0x[0-9a-fA-F]*\Z")

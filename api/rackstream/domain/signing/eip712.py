@@ -13,7 +13,7 @@ from typing import Any
 
 from rackstream.domain.signing.codec import address_bytes, to_hex
 from rackstream.domain.signing.hashing import keccak256
-from rackstream.types import Address, Digest
+from rackstream.domain.types import Address, Digest
 
 _DOMAIN_FIELDS = (
     ("name", "string"),

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
-from rackstream.types import Digest
+from rackstream.domain.types import Digest
 
 
 def _implementation() -> Callable[[bytes], Any]:

@@ -13,9 +13,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
+from rackstream.domain.errors import NotFound
 from rackstream.domain.signing.hashing import keccak256, new_keccak
-from rackstream.errors import NotFound
-from rackstream.types import ZERO_DIGEST, Digest
+from rackstream.domain.types import ZERO_DIGEST, Digest
 
 
 class MerkleTree:

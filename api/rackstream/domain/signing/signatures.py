@@ -9,10 +9,10 @@ from typing import TYPE_CHECKING, Any
 
 from btclib_secp256k1 import keys, recovery
 
+from rackstream.domain.errors import BadSignature, KeyRefused
 from rackstream.domain.signing.codec import to_address
 from rackstream.domain.signing.hashing import keccak256
-from rackstream.errors import BadSignature, KeyRefused
-from rackstream.types import Address, Digest, Signature
+from rackstream.domain.types import Address, Digest, Signature
 
 if TYPE_CHECKING:
     from eth_account.messages import SignableMessage

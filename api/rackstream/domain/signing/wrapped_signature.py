@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from typing import Final
 
+from rackstream.domain.errors import Malformed
 from rackstream.domain.signing.codec import to_hex
-from rackstream.errors import Malformed
 
 _MARK: Final = bytes.fromhex("6492" * 16)
 _WORD: Final = 32

@@ -11,7 +11,7 @@ from rackstream.domain.telemetry.blocks import PACKED_SAMPLE
 from rackstream.domain.telemetry.epochs import EPOCH_MS
 from rackstream.domain.telemetry.packed_batches import PackedSamples
 from rackstream.domain.telemetry.shard_close import samples_root
-from rackstream.types import BPS
+from rackstream.domain.types import BPS
 
 _SAMPLE_START: Final = b'{"gpu":"0x'
 _GPU_DIGITS: Final = 64

@@ -5,7 +5,7 @@ Mirrors `contracts/libraries/Epochs.sol`.
 
 from __future__ import annotations
 
-from rackstream.types import EPOCH_SECONDS, Epoch
+from rackstream.domain.types import EPOCH_SECONDS, Epoch
 
 EPOCH_MS = EPOCH_SECONDS * 1_000
 

@@ -19,7 +19,7 @@ from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.domain.signing.signatures import recover
 from rackstream.domain.telemetry.figures import clusters_in
 from rackstream.domain.telemetry.reports import report_message
-from rackstream.types import (
+from rackstream.domain.types import (
     SIGNATURE_BYTES,
     UINT32_MAX,
     UINT256_MAX,

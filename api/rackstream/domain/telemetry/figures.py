@@ -27,12 +27,12 @@ from itertools import groupby
 from operator import itemgetter
 from typing import NamedTuple, Protocol
 
+from rackstream.domain.errors import Incoherent, OutOfRange
 from rackstream.domain.telemetry.epochs import epoch_window_ms
 from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.domain.telemetry.samples import Sample
 from rackstream.domain.telemetry.xids import DRAINING_XIDS_1
-from rackstream.errors import Incoherent, OutOfRange
-from rackstream.types import BPS, LOOKBACK_SECONDS, UINT32_MAX, UINT256_MAX, ClusterId, Epoch
+from rackstream.domain.types import BPS, LOOKBACK_SECONDS, UINT32_MAX, UINT256_MAX, ClusterId, Epoch
 
 LOOKBACK_MS = LOOKBACK_SECONDS * 1_000
 MJ_PER_WH = 3_600_000

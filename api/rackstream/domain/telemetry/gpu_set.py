@@ -16,6 +16,14 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from itertools import pairwise
 
+from rackstream.domain.errors import (
+    Duplicated,
+    Incoherent,
+    Malformed,
+    OutOfRange,
+    Oversized,
+    UnknownGpu,
+)
 from rackstream.domain.signing.codec import (
     gpu_id_of,
     json_integer,
@@ -29,8 +37,7 @@ from rackstream.domain.signing.codec import (
 from rackstream.domain.signing.eip712 import address_word, word
 from rackstream.domain.signing.hashing import hash_leaf
 from rackstream.domain.signing.merkle import MerkleTree, merkle_root
-from rackstream.errors import Duplicated, Incoherent, Malformed, OutOfRange, Oversized, UnknownGpu
-from rackstream.types import (
+from rackstream.domain.types import (
     MAX_GPUS,
     MAX_SAMPLE_INTERVAL_MS,
     MIN_SAMPLE_INTERVAL_MS,

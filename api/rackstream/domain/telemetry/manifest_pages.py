@@ -20,12 +20,12 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Final
 
+from rackstream.domain.errors import Malformed, Oversized
 from rackstream.domain.signing.codec import parse_digest, parse_json, parse_list, parse_uint, to_hex
 from rackstream.domain.signing.merkle import merkle_root, subtrees
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet
 from rackstream.domain.telemetry.gpu_table import PAGE_GPUS, GpuTable
-from rackstream.errors import Malformed, Oversized
-from rackstream.types import MAX_GPUS, ClusterId, Digest, GpuId
+from rackstream.domain.types import MAX_GPUS, ClusterId, Digest, GpuId
 
 MAX_PAGE_BYTES: Final = 8 * 1024 * 1024
 """A page's size limit, large enough for the longest UUIDs. A usual page has 1 MB."""

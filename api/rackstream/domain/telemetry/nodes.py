@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from rackstream.domain.signing.codec import to_address
 from rackstream.domain.telemetry.epochs import EPOCH_MS
 from rackstream.domain.telemetry.gpu_table import GpuTable
-from rackstream.types import SILENT_AFTER_SECONDS, Address
+from rackstream.domain.types import SILENT_AFTER_SECONDS, Address
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 from rackstream.domain.signing.codec import address_bytes, to_address
 from rackstream.domain.telemetry.epochs import EPOCH_MS
 from rackstream.domain.telemetry.samples import Sample, SampleBatch, SignedBatch
-from rackstream.types import Address, ClusterId, Digest, EnergySource, GpuId
+from rackstream.domain.types import Address, ClusterId, Digest, EnergySource, GpuId
 
 HEADER: Final = Struct("<II20sQQQB32s65s")
 """The header's fields are the sample count, cluster, agent, sequence, throughMs, arrival time in

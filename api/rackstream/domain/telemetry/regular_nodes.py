@@ -19,7 +19,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from rackstream.domain.telemetry.blocks import BatchColumns, Columns, items_at, rows_of, rows_where
-from rackstream.types import MAX_BATCH_SAMPLES
+from rackstream.domain.types import MAX_BATCH_SAMPLES
 
 # The sum of a batch's counters must fit 64 bits.
 _MAX_ENERGY_MJ: Final = 2**63 // MAX_BATCH_SAMPLES

@@ -10,12 +10,12 @@ from dataclasses import dataclass
 from functools import cached_property
 from itertools import pairwise
 
+from rackstream.domain.errors import Duplicated, InvalidInput, NotFound, OutOfRange
 from rackstream.domain.signing.eip712 import Eip712Domain, TypedMessage, word
 from rackstream.domain.signing.hashing import hash_leaf, keccak256
 from rackstream.domain.signing.merkle import MerkleTree
 from rackstream.domain.telemetry.figures import ClusterFigures
-from rackstream.errors import Duplicated, InvalidInput, NotFound, OutOfRange
-from rackstream.types import MAX_REPORTERS, UINT32_MAX, Address, ClusterId, Digest, Epoch
+from rackstream.domain.types import MAX_REPORTERS, UINT32_MAX, Address, ClusterId, Digest, Epoch
 
 _REPORT_FIELDS = (
     ("reporterSetId", "uint32"),

@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 
 from rackstream.domain.signing.codec import address_bytes
 from rackstream.domain.telemetry.gpu_set import GpuRecord
-from rackstream.types import GpuId
+from rackstream.domain.types import GpuId
 
 SHARDS: Final = 256
 

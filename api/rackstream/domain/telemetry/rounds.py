@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from rackstream.domain.telemetry.epochs import epoch_end
-from rackstream.types import ROUND_SECONDS, Address, Epoch
+from rackstream.domain.types import ROUND_SECONDS, Address, Epoch
 
 HAND_OVER_SECONDS: Final = 20
 """How long a later round waits for the previous round's report to be mined."""

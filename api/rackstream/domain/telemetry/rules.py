@@ -11,12 +11,12 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
+from rackstream.domain.errors import Incoherent, Malformed, OutOfRange
 from rackstream.domain.signing.codec import parse_uint
 from rackstream.domain.telemetry.figures import Measured, ServiceWindow, measure_gpu
 from rackstream.domain.telemetry.samples import Sample
 from rackstream.domain.telemetry.xids import DRAINING_XIDS_1, DRAINING_XIDS_2, DRAINING_XIDS_4
-from rackstream.errors import Incoherent, Malformed, OutOfRange
-from rackstream.types import UINT32_MAX, Epoch
+from rackstream.domain.types import UINT32_MAX, Epoch
 
 
 @dataclass(frozen=True, slots=True)

@@ -25,7 +25,7 @@ from collections.abc import Iterable, Sequence
 from rackstream.domain.signing.merkle import MerkleTree, merkle_root
 from rackstream.domain.telemetry.roster import Roster
 from rackstream.domain.telemetry.samples import Sample, canonical_samples, sample_leaf
-from rackstream.types import ZERO_DIGEST, Digest
+from rackstream.domain.types import ZERO_DIGEST, Digest
 
 
 class NodeTree:

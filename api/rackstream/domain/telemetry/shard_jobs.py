@@ -11,7 +11,7 @@ from rackstream.domain.telemetry.packed_batches import ReceivedBatch, json_lines
 from rackstream.domain.telemetry.roster import Roster
 from rackstream.domain.telemetry.samples import Sample
 from rackstream.domain.telemetry.shards import Block, ClosedShard, Selection, StoredBatches
-from rackstream.types import Epoch, GpuId
+from rackstream.domain.types import Epoch, GpuId
 
 
 def close_shards(

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 from rackstream.domain.signing.codec import parse_digest, parse_object, parse_uint
 from rackstream.domain.telemetry.figures import Measured
 from rackstream.domain.telemetry.roster import SHARDS
-from rackstream.types import Digest
+from rackstream.domain.types import Digest
 
 PERIOD_MS: Final = 300_000
 """The time that one block of samples covers. Sums are stored for periods of the same length."""

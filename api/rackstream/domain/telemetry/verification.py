@@ -14,14 +14,14 @@ from collections.abc import Sequence
 from itertools import starmap
 from typing import Any, Final
 
+from rackstream.domain.errors import BadSignature, OutOfRange, RackstreamError
 from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.domain.signing.merkle import merkle_root
 from rackstream.domain.signing.signatures import recover
 from rackstream.domain.telemetry.epochs import EPOCH_MS
 from rackstream.domain.telemetry.packed_batches import HEADER, SAMPLE, PackedBatch, PackedSamples
 from rackstream.domain.telemetry.samples import batch_digest, parse_batch, sample_leaves
-from rackstream.errors import BadSignature, OutOfRange, RackstreamError
-from rackstream.types import (
+from rackstream.domain.types import (
     BPS,
     MAX_BATCH_BYTES,
     MAX_BATCH_SAMPLES,

@@ -10,10 +10,10 @@ from dataclasses import dataclass
 
 import click
 
-from rackstream.errors import ContractReverted, RackstreamError, UnknownCluster
-from rackstream.formatting import printable
-from rackstream.logs import redact_libraries
-from rackstream.redaction import redacted
+from rackstream.base.logs import redact_libraries
+from rackstream.domain.errors import ContractReverted, RackstreamError, UnknownCluster
+from rackstream.domain.formatting import printable
+from rackstream.domain.redaction import redacted
 
 
 @dataclass
@@ -79,7 +79,7 @@ def describe_error(error: BaseException) -> str | None:
         hint = getattr(error, "hint", None)
         return redacted(str(error)) + (f"\nTry `{hint}`." if hint else "")
     if "ape" in sys.modules:
-        from rackstream.deployment.network import own_error
+        from rackstream.kit.deployment.network import own_error
 
         if (converted := own_error(error)) is not None:
             return describe_error(converted)

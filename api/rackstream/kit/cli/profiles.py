@@ -13,8 +13,8 @@ from typing import Final
 
 from platformdirs import user_config_path
 
-from rackstream.errors import ConfigurationError
-from rackstream.files.atomic import write_atomically
+from rackstream.base.files.atomic import write_atomically
+from rackstream.domain.errors import ConfigurationError
 
 OF_UP: Final = "local"
 """The name of the profile that `rackstream up` writes."""

@@ -7,8 +7,8 @@ from collections.abc import Iterator, Sequence
 from rich.text import Text
 
 from rackstream.chain.plan import Plan
+from rackstream.domain.formatting import cents, counted, one_line
 from rackstream.domain.terms import OrderTerm, Risk, TermKind, grave_risk, of_kind, ordinary_risk
-from rackstream.formatting import cents, counted, one_line
 from rackstream.kit.cli.look import Look
 from rackstream.kit.cli.parts import Fact, Part
 from rackstream.kit.review import Review

@@ -10,12 +10,12 @@ from typing import Final
 
 import httpx
 
+from rackstream.base.http.limited import LimitedClient
 from rackstream.chain import deployments
 from rackstream.chain.deployments import DIRECTORY, Deployment
 from rackstream.chain.record import chain_mark, local_urls
-from rackstream.errors import RackstreamError
-from rackstream.http.limited import LimitedClient
-from rackstream.types import LOCAL_CHAIN_ID
+from rackstream.domain.errors import RackstreamError
+from rackstream.domain.types import LOCAL_CHAIN_ID
 
 _USUAL_ANVIL: Final = "http://127.0.0.1:8545"
 _USUAL_RECORDS: Final = local_urls.USUAL_FOLDER / DIRECTORY

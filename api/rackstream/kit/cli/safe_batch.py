@@ -7,12 +7,12 @@ import time
 from pathlib import Path
 from typing import Any
 
+from rackstream.base.files.atomic import write_export
 from rackstream.chain.plan import Plan
+from rackstream.domain.errors import ConfigurationError
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.hashing import keccak256
-from rackstream.errors import ConfigurationError
-from rackstream.files.atomic import write_export
-from rackstream.types import Address
+from rackstream.domain.types import Address
 
 
 def write_batch(path: Path, plan: Plan, chain_id: int, safe: Address) -> None:

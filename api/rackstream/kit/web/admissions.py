@@ -7,8 +7,8 @@ import json
 import httpx
 from fastapi import Request
 
-from rackstream.http.limited import AsyncLimitedClient
-from rackstream.types import Address
+from rackstream.base.http.limited import AsyncLimitedClient
+from rackstream.domain.types import Address
 
 
 class AdmissionsClient(AsyncLimitedClient):

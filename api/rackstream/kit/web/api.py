@@ -17,10 +17,10 @@ from fastapi.routing import APIRoute
 
 from rackstream.chain.contracts.symbols import ClusterNames, read_symbols
 from rackstream.chain.platform import Platform
-from rackstream.errors import InvalidInput, OutOfRange
+from rackstream.domain.errors import InvalidInput, OutOfRange
+from rackstream.domain.types import UINT32_MAX
 from rackstream.kit.caches import Cache
 from rackstream.kit.web.site import site_of
-from rackstream.types import UINT32_MAX
 
 MAX_PAGE: Final = 100
 

@@ -13,7 +13,7 @@ from html import escape
 from itertools import accumulate
 from typing import Final, NamedTuple
 
-from rackstream.formatting import CENT, UNIT, cents, dollars
+from rackstream.domain.formatting import CENT, UNIT, cents, dollars
 from rackstream.kit.web import filters, plot
 
 _LANE: Final = 80

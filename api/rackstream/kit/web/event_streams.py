@@ -19,7 +19,7 @@ from fastapi.responses import StreamingResponse
 from pydantic import BaseModel
 from starlette.types import Receive, Scope, Send
 
-from rackstream.errors import Busy, RackstreamError
+from rackstream.domain.errors import Busy, RackstreamError
 from rackstream.kit.web.site import AtBlock
 
 _log = structlog.get_logger(__name__)

@@ -10,8 +10,8 @@ import re
 from typing import Final
 
 from rackstream.domain.amounts import parse_amount, parse_quantity, without_dollars
-from rackstream.errors import Malformed
-from rackstream.formatting import UNIT
+from rackstream.domain.errors import Malformed
+from rackstream.domain.formatting import UNIT
 
 _THOUSANDS: Final = re.compile(r"\$?[1-9]\d{0,2}(?:,\d{3})+")
 

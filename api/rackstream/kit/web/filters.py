@@ -9,9 +9,9 @@ from functools import lru_cache
 from html import escape
 from typing import Final
 
-from rackstream import formatting
-from rackstream.formatting import LAST_DATE, UNIT, price, short
-from rackstream.types import DAY_SECONDS, EPOCH_SECONDS
+from rackstream.domain import formatting
+from rackstream.domain.formatting import LAST_DATE, UNIT, price, short
+from rackstream.domain.types import DAY_SECONDS, EPOCH_SECONDS
 
 _TIME: Final = re.compile(
     r"(?P<start>\b(?:[Ff]rom|[Ss]ince|[Bb]etween) )?(?P<time>\d{4}-\d\d-\d\d \d\d:\d\d)"

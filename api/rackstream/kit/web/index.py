@@ -6,8 +6,8 @@ from http import HTTPStatus
 
 from starlette.exceptions import HTTPException
 
-from rackstream.errors import NotFound
-from rackstream.index.queries import IndexQueries
+from rackstream.domain.errors import NotFound
+from rackstream.kit.index.queries import IndexQueries
 from rackstream.kit.web.site import Site
 
 

@@ -11,10 +11,10 @@ from typing import Any, Final
 from fastapi import APIRouter, Response
 from fastapi.responses import HTMLResponse
 
+from rackstream.kit.service.web.openapi import problems
 from rackstream.kit.web.api import CachedRoute
 from rackstream.kit.web.event_streams import MEDIA_TYPE
 from rackstream.kit.web.wallet import WalletRoute
-from rackstream.service.web.openapi import problems
 
 ROWS: Final = 50
 """The maximum rows of a list on a web page, since anybody can add rows. The API has no limit."""

@@ -12,15 +12,15 @@ from fastapi.responses import HTMLResponse
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 from starlette.exceptions import HTTPException
 
+from rackstream.base.clock import Clock
 from rackstream.chain.plan import Party
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
-from rackstream.clock import Clock
 from rackstream.domain.signing.codec import parse_address
+from rackstream.domain.types import Address
 from rackstream.kit.caches import missing_parts
 from rackstream.kit.web import charts
 from rackstream.kit.web.filters import FILTERS
-from rackstream.types import Address
 
 
 class AtBlock(Protocol):
@@ -31,7 +31,7 @@ class AtBlock(Protocol):
 
 
 class Notices(Protocol):
-    """The interface of `features/notices`, for features that must not import that package."""
+    """The interface of `invest/notices`, for features that must not import that package."""
 
     async def read_many(self, reading: Any, cluster_ids: Iterable[int]) -> Mapping[int, object]:
         """Read each cluster's notices, which the macros in `notice_macros.html` display."""

@@ -24,9 +24,7 @@ from rackstream.chain.plan import Plan, Step
 from rackstream.chain.platform import Platform
 from rackstream.chain.simulation import simulate
 from rackstream.chain.transactions import gas_limit_of
-from rackstream.domain.signing.codec import parse_address, to_hex
-from rackstream.domain.terms import OrderTerm, grave_risk
-from rackstream.errors import (
+from rackstream.domain.errors import (
     ChainError,
     Conflict,
     ContractReverted,
@@ -39,15 +37,17 @@ from rackstream.errors import (
     Unavailable,
     UnknownCluster,
 )
-from rackstream.formatting import CENT, coins
+from rackstream.domain.formatting import CENT, coins
+from rackstream.domain.signing.codec import parse_address, to_hex
+from rackstream.domain.terms import OrderTerm, grave_risk
+from rackstream.domain.types import Address, ClusterId
 from rackstream.kit.review import Review
+from rackstream.kit.service.paymaster import Paymaster
+from rackstream.kit.service.transactions.gas_cost import gas_price
+from rackstream.kit.service.web.problems import problem, status_of
+from rackstream.kit.service.web.rate_limit import client_ip
 from rackstream.kit.web.admissions import AdmissionsClient
 from rackstream.kit.web.site import Site, site_of
-from rackstream.service.paymaster import Paymaster
-from rackstream.service.transactions.gas_cost import gas_price
-from rackstream.service.web.problems import problem, status_of
-from rackstream.service.web.rate_limit import client_ip
-from rackstream.types import Address, ClusterId
 
 _Planner = Callable[..., Awaitable[Plan]]
 
@@ -85,7 +85,7 @@ async def next_step(request: Request, plan: Plan, **fields: str) -> Response:
     """Respond with a plan's next transaction for the wallet to sign, and the terms to review.
 
     If the response has `hasMore`, the script sends the transaction and then asks again, adding the
-    response's `fields` to the query. `EVENTS` in `web/outcomes.py` must list the function called.
+    response's `fields` to the query. `EVENTS` in `host/web/outcomes.py` must list the function.
 
     The script asks for a new review if the figures in a step's text change (`static/consent.js`).
     So that text must have the amounts that the step moves, and no estimates.

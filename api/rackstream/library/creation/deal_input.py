@@ -7,21 +7,21 @@ from typing import Final
 
 from pydantic.alias_generators import to_camel
 
+from rackstream.domain.errors import InvalidInput, Malformed, Oversized, short_repr
+from rackstream.domain.formatting import UNIT, price, shares
 from rackstream.domain.revenue.financing_limits import MAX_LOANS
-from rackstream.errors import InvalidInput, Malformed, Oversized, short_repr
-from rackstream.features.clusters.deal.funding import PlannedLoan
-from rackstream.features.clusters.offering_terms import (
+from rackstream.domain.types import Address
+from rackstream.finance.offerings.plans import MAX_ALLOTMENTS
+from rackstream.kit.units import PERCENT
+from rackstream.library import values
+from rackstream.library.shortcuts.deal_terms import DealLoan, DealTerms
+from rackstream.own.clusters.deal.funding import PlannedLoan
+from rackstream.own.clusters.offering_terms import (
     MAX_PRINCIPAL_USD6,
     MIN_PRINCIPAL_USD6,
     parse_repayment,
 )
-from rackstream.features.clusters.terms import MAX_RATE, SHORTEST_TERM, Term
-from rackstream.features.offerings.plans import MAX_ALLOTMENTS
-from rackstream.features.shortcuts.deal_terms import DealLoan, DealTerms
-from rackstream.formatting import UNIT, price, shares
-from rackstream.kit.units import PERCENT
-from rackstream.library import values
-from rackstream.types import Address
+from rackstream.own.clusters.terms import MAX_RATE, SHORTEST_TERM, Term
 
 _LOAN_KEYS: Final = ("lender", "dollars", "rate", "months")
 _RATE: Final = Term("rate", "rate", PERCENT, MAX_RATE.limits)

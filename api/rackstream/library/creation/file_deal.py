@@ -6,20 +6,20 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
-from rackstream.errors import Incoherent, InvalidInput, Oversized
-from rackstream.features.clusters import offering_terms
-from rackstream.features.clusters.deal.file import DealFile
-from rackstream.features.clusters.deal.funding import FundingTerms
-from rackstream.features.clusters.offering_terms import MIN_PRINCIPAL_USD6, OfferingPlan
-from rackstream.features.clusters.template import NO_ADDRESS
-from rackstream.features.shares.contract import TEST_COUNTRY
-from rackstream.features.shortcuts.deal_terms import DealLoan, DealTerms
-from rackstream.features.shortcuts.financing import PROSPECTUS
-from rackstream.features.shortcuts.role_play import StandIn
-from rackstream.files.config import Problems
-from rackstream.formatting import UNIT, counted, price, share_count
+from rackstream.base.files.config import Problems
+from rackstream.domain.errors import Incoherent, InvalidInput, Oversized
+from rackstream.domain.formatting import UNIT, counted, price, share_count
+from rackstream.domain.types import Address
 from rackstream.library.creation.deal_input import subscriptions
-from rackstream.types import Address
+from rackstream.library.shortcuts.deal_terms import DealLoan, DealTerms
+from rackstream.library.shortcuts.financing import PROSPECTUS
+from rackstream.library.shortcuts.role_play import StandIn
+from rackstream.own.clusters import offering_terms
+from rackstream.own.clusters.deal.file import DealFile
+from rackstream.own.clusters.deal.funding import FundingTerms
+from rackstream.own.clusters.offering_terms import MIN_PRINCIPAL_USD6, OfferingPlan
+from rackstream.own.clusters.template import NO_ADDRESS
+from rackstream.own.shares.contract import TEST_COUNTRY
 
 _LENDERS: Final = [party for party in StandIn if party >= StandIn.FIRST_LENDER]
 

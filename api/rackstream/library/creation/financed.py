@@ -9,26 +9,26 @@ from typing import Final
 from rackstream.chain import roles
 from rackstream.chain.plan import OutOfDate, Plan
 from rackstream.chain.platform import Platform
+from rackstream.domain.errors import Conflict, InvalidInput, KeyRefused, Oversized
+from rackstream.domain.formatting import counted, one_line, percent, price
 from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.domain.terms import Risk, TermKind, of_kind, ordinary_risk
-from rackstream.errors import Conflict, InvalidInput, KeyRefused, Oversized
-from rackstream.features.clusters import held_chips, shared_gpus
-from rackstream.features.clusters.cluster_file import ClusterFile
-from rackstream.features.offerings.creation import compare_with_forecast, find_offered
-from rackstream.features.shortcuts import accounts, hours
-from rackstream.features.shortcuts.deal_terms import DealTerms
-from rackstream.features.shortcuts.fast_forward import MAX_CLUSTERS, require_fast_forward
-from rackstream.features.shortcuts.financing import Financing, offering_plan
-from rackstream.features.shortcuts.role_play import Confirmation, RolePlay, StandIn
-from rackstream.formatting import counted, one_line, percent, price
+from rackstream.domain.types import BPS, EPOCH_SECONDS, Address, ClusterId
+from rackstream.finance.offerings.creation import compare_with_forecast, find_offered
 from rackstream.kit.cli.needs import Needs
 from rackstream.kit.cli.nouns import Verb
 from rackstream.kit.cli.run import Run
 from rackstream.library.creation.direct import id_for
 from rackstream.library.creation.draft import ClusterDraft
 from rackstream.library.creation.file_deal import operator_in
-from rackstream.library.orders import VALID_SECONDS
-from rackstream.types import BPS, EPOCH_SECONDS, Address, ClusterId
+from rackstream.library.running.orders import VALID_SECONDS
+from rackstream.library.shortcuts import accounts, hours
+from rackstream.library.shortcuts.deal_terms import DealTerms
+from rackstream.library.shortcuts.fast_forward import MAX_CLUSTERS, require_fast_forward
+from rackstream.library.shortcuts.financing import Financing, offering_plan
+from rackstream.library.shortcuts.role_play import Confirmation, RolePlay, StandIn
+from rackstream.own.clusters import held_chips, shared_gpus
+from rackstream.own.clusters.cluster_file import ClusterFile
 
 _MAX_NAME_BYTES: Final = 31
 """The share's contract refuses a longer name, but only after the cluster is registered."""

@@ -8,11 +8,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from rackstream.errors import InvalidInput
-from rackstream.features.clusters import shared_gpus
-from rackstream.features.offerings import owned
-from rackstream.features.offerings.owner_risks import read_owner_risks
-from rackstream.features.shortcuts import hours
+from rackstream.domain.errors import InvalidInput
+from rackstream.domain.types import Address
+from rackstream.finance.offerings import owned
+from rackstream.finance.offerings.owner_risks import read_owner_risks
 from rackstream.kit.cli.needs import Needs
 from rackstream.kit.cli.nouns import Verb
 from rackstream.kit.cli.run import Run
@@ -20,7 +19,8 @@ from rackstream.library.creation import financed
 from rackstream.library.creation.direct import OtherPartyNeeded
 from rackstream.library.creation.draft import ClusterDraft
 from rackstream.library.creation.file_deal import owned_deal
-from rackstream.types import Address
+from rackstream.library.shortcuts import hours
+from rackstream.own.clusters import shared_gpus
 
 
 async def _create(

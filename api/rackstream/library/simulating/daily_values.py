@@ -8,18 +8,18 @@ from fractions import Fraction
 from functools import partial
 from typing import Final, NamedTuple, TypedDict, TypeGuard
 
+from rackstream.base.option_names import option, uses_keywords
 from rackstream.chain.views import ClusterSpec
+from rackstream.domain.errors import Incoherent, InvalidInput, Malformed
+from rackstream.domain.formatting import counted, price
 from rackstream.domain.revenue.outlook.assumptions import MAX_RENT_USD6
-from rackstream.errors import Incoherent, InvalidInput, Malformed
-from rackstream.features.clusters.token_terms import TOKEN_KEYS, read_token_sales
-from rackstream.features.shortcuts.business_days import Inference, PlannedDay
-from rackstream.features.shortcuts.commands import MAX_DAYS
-from rackstream.features.shortcuts.hours import GpuHour
-from rackstream.formatting import counted, price
+from rackstream.domain.types import DAY_SECONDS
 from rackstream.library import values
+from rackstream.library.shortcuts.business_days import Inference, PlannedDay
+from rackstream.library.shortcuts.commands import MAX_DAYS
+from rackstream.library.shortcuts.hours import GpuHour
 from rackstream.library.values import Amount
-from rackstream.option_names import option, uses_keywords
-from rackstream.types import DAY_SECONDS
+from rackstream.own.clusters.token_terms import TOKEN_KEYS, read_token_sales
 
 Daily = Amount | Collection[Amount] | Mapping[str, Amount | Collection[Amount]]
 """One value, or a list with a value for each day. A dictionary has either for each cluster.

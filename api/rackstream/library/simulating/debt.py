@@ -8,11 +8,11 @@ from datetime import UTC, datetime
 
 from rackstream.chain.batches import read_together
 from rackstream.chain.platform import Platform
+from rackstream.domain.formatting import utc
 from rackstream.domain.revenue.debt_service import DebtService
-from rackstream.features.loans.contract import Facility
-from rackstream.features.loans.reader.loans import LoanReader
-from rackstream.formatting import utc
-from rackstream.types import DAY_SECONDS, ClusterId
+from rackstream.domain.types import DAY_SECONDS, ClusterId
+from rackstream.finance.loans.contract import Facility
+from rackstream.finance.loans.reader.loans import LoanReader
 
 
 @dataclass(kw_only=True)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from rackstream.errors import InvalidInput
+from rackstream.domain.errors import InvalidInput
 from rackstream.library import values
 
 

@@ -11,11 +11,11 @@ from matplotlib.figure import Figure
 from matplotlib.patches import Patch, Rectangle
 from matplotlib.ticker import PercentFormatter
 
+from rackstream.domain.formatting import dollars
 from rackstream.domain.revenue.outlook.case import Case
-from rackstream.features.clusters.outlook import NO_ADVICE
-from rackstream.features.outlooks.sensitivity import Grid
-from rackstream.formatting import dollars
-from rackstream.library.days_chart import show
+from rackstream.invest.outlooks.sensitivity import Grid
+from rackstream.library.reports.days_chart import show
+from rackstream.own.clusters.outlook import NO_ADVICE
 
 _DEFAULT: Final = ("//", "a loan defaults")
 _LOSS: Final = ("xxx", "lenders lose money")

@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterable
 from pathlib import Path
 
-from rackstream.errors import ConfigurationError
-from rackstream.features.clusters.deal import file as deal_file
-from rackstream.features.outlooks.schemas import outlook_answer
-from rackstream.features.outlooks.sensitivity import Grid, SensitivityRow
-from rackstream.features.outlooks.tables import outlook_parts
+from rackstream.domain.errors import ConfigurationError
+from rackstream.invest.outlooks.schemas import outlook_answer
+from rackstream.invest.outlooks.sensitivity import Grid, SensitivityRow
+from rackstream.invest.outlooks.tables import outlook_parts
 from rackstream.library import results, values
 from rackstream.library.results import Printout, Rows
 from rackstream.library.underwriting.assumptions import as_typed, listed
 from rackstream.library.values import Amount, File
+from rackstream.own.clusters.deal import file as deal_file
 
 
 def outlook(

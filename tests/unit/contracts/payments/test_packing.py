@@ -19,7 +19,7 @@ from rackstream.domain.payments.vouchers import (
 from rackstream.domain.signing.codec import parse_address
 from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.domain.signing.signatures import Signer
-from rackstream.types import Address
+from rackstream.domain.types import Address
 from tests.support.chain import built
 from tests.support.contracts.account_vouchers import account_voucher_message, pack_account_voucher
 from tests.support.contracts.payments import (

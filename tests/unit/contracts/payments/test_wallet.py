@@ -21,14 +21,14 @@ from rackstream.chain.deployments import ContractRecord, Deployment
 from rackstream.client.__main__ import main
 from rackstream.client.voucher_channel import Terms
 from rackstream.client.wallet import Wallet
+from rackstream.domain.errors import ChainTimeout, ContractReverted, NodeRefused
 from rackstream.domain.payments.api_key import ApiKey
 from rackstream.domain.payments.deposits import deposit_nonce
 from rackstream.domain.payments.vouchers import Lock, Split, pack_voucher
 from rackstream.domain.signing.codec import parse_address
 from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.domain.signing.signatures import Signer
-from rackstream.errors import ChainTimeout, ContractReverted, NodeRefused
-from rackstream.types import Address
+from rackstream.domain.types import Address
 from tests.support.chain.lagging import Lagging, relayed
 from tests.support.contracts.payments import DAY, CollectingGateway, key_of
 from tests.support.contracts.scenario import USD, Scenario

@@ -14,7 +14,7 @@ import pytest
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
-from rackstream.features.platform.rollout import RoleHolders
+from rackstream.own.platform.rollout import RoleHolders
 from tests.support.contracts.hostile import (
     REENTRANT,
     Hostile,

@@ -16,7 +16,7 @@ from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
 from rackstream.chain import roles
-from rackstream.features.platform.rollout import RoleHolders
+from rackstream.own.platform.rollout import RoleHolders
 from tests.support.contracts.hostile import (
     REENTRANT,
     Hostile,

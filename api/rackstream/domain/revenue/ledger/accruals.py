@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 from rackstream.domain.revenue.ledger.entries import Entry
 from rackstream.domain.revenue.ledger.ledger import Ledger
 from rackstream.domain.revenue.ledger.thresholds import WINDOW_HOURS
-from rackstream.types import DAY_HOURS
+from rackstream.domain.types import DAY_HOURS
 
 WRITE_DOWN_HOURS: Final = 30 * DAY_HOURS
 """An overdue invoice loses its value evenly over this time."""

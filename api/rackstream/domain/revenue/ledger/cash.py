@@ -9,7 +9,7 @@ from fractions import Fraction
 from itertools import accumulate, pairwise
 
 from rackstream.domain.revenue.ledger import thresholds as limits
-from rackstream.types import DAY_HOURS
+from rackstream.domain.types import DAY_HOURS
 
 
 def totals[Key](amounts: Iterable[tuple[Key, int]]) -> Counter[Key]:

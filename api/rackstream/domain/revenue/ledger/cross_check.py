@@ -10,7 +10,7 @@ from fractions import Fraction
 
 from rackstream.domain.revenue.ledger import thresholds as limits
 from rackstream.domain.revenue.ledger.ledger import Estimate, Ledger
-from rackstream.types import DAY_HOURS
+from rackstream.domain.types import DAY_HOURS
 
 
 def uneven_rates(ledger: Ledger) -> tuple[Fraction, Fraction] | None:

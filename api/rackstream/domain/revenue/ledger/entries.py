@@ -13,7 +13,7 @@ from rackstream.domain.revenue.ledger.thresholds import CYCLE_HOURS, DAILY_HOURS
 from rackstream.domain.revenue.ledger.work import Work, overlap
 from rackstream.domain.revenue.outside_income import is_sales_line, payment_id
 from rackstream.domain.revenue.revenue_audit import Payment, Source
-from rackstream.types import DAY_HOURS
+from rackstream.domain.types import DAY_HOURS
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -16,7 +16,7 @@ from rackstream.domain.revenue.ledger.ledger import Ledger
 from rackstream.domain.revenue.ledger.thresholds import WINDOW_HOURS
 from rackstream.domain.revenue.ledger.work import GpuTime, overlap
 from rackstream.domain.revenue.revenue_audit import Payment, Relation, Source, is_billing_known
-from rackstream.types import BPS, EPOCH_SECONDS, Address
+from rackstream.domain.types import BPS, EPOCH_SECONDS, Address
 
 
 @dataclass(frozen=True)

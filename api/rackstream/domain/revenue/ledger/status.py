@@ -7,7 +7,7 @@ from enum import StrEnum
 
 from rackstream.domain.revenue.ledger.ledger import Ledger
 from rackstream.domain.revenue.ledger.thresholds import STARTING_DAYS, WINDOW_HOURS
-from rackstream.types import DAY_HOURS, EPOCH_SECONDS
+from rackstream.domain.types import DAY_HOURS, EPOCH_SECONDS
 
 
 class State(StrEnum):

@@ -12,7 +12,7 @@ from itertools import groupby
 from rackstream.domain.leases.gpu_lease import GpuLease
 from rackstream.domain.revenue.revenue_audit import Payment
 from rackstream.domain.telemetry.figures import ClusterFigures
-from rackstream.types import Epoch
+from rackstream.domain.types import Epoch
 
 
 def unsettled_rent(

@@ -8,7 +8,7 @@ from fractions import Fraction
 from itertools import accumulate
 
 from rackstream.domain.telemetry.figures import ClusterFigures, Totals
-from rackstream.types import BPS, Epoch
+from rackstream.domain.types import BPS, Epoch
 
 
 def overlap(period: range, other: range) -> range:

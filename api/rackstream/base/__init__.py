@@ -1,0 +1,1 @@
+"""Plumbing that knows no contract: files, HTTP, keys, settings, databases and tables."""

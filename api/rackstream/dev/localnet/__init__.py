@@ -1,1 +1,0 @@
-"""Runs the whole system on one machine: chain, database, services and customers."""

@@ -1,0 +1,1 @@
+"""The share's stream, recomputed: its days, its rates, and what each holder has earned."""

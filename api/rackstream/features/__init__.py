@@ -1,1 +1,0 @@
-"""Contains one package for each feature of the contracts. See README.md."""

@@ -1,8 +1,0 @@
-"""Defines the commands `rackstream loan` and `rackstream consent`."""
-
-from __future__ import annotations
-
-from rackstream.features.loans.commands.consents import consent, send_consent
-from rackstream.features.loans.commands.loans import loan
-
-__all__ = ["consent", "loan", "send_consent"]

@@ -1,0 +1,1 @@
+"""Pays for GPUs: offerings, loans, and the votes and auctions that govern them."""

@@ -1,0 +1,1 @@
+"""Runs the services that span features, and a party's machine."""

@@ -1,0 +1,1 @@
+"""Judges, trades and holds investments."""

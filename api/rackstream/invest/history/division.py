@@ -1,0 +1,99 @@
+"""Shows where the money of some periods went, in rounded amounts that add up."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from enum import StrEnum
+from itertools import accumulate, pairwise
+from typing import Final
+
+from rackstream.domain.formatting import CENT, UNIT, dollars
+from rackstream.invest.history.reader import Period
+
+_WHOLE_DOLLARS_FROM_USD6: Final = 1_000 * UNIT
+
+
+class Part(StrEnum):
+    """A line between the money received and the holders' part. The value is its label."""
+
+    EARLIER = "Left from earlier"
+    PROCEEDS = "From the sale"
+    OPERATOR = "Running costs"
+    LENDERS = "Lenders"
+    RESERVE = "Reserve"
+    UNDISTRIBUTED = "Not distributed yet"
+    HOLDERS = "Holders"
+
+    @property
+    def style(self) -> str:
+        """The CSS class of its bars and of its swatch."""
+        return self.name.lower()
+
+
+def recipients_usd6(periods: Sequence[Period]) -> dict[Part, int]:
+    return {
+        Part.OPERATOR: sum(period.costs_usd6 for period in periods),
+        Part.LENDERS: sum(period.lenders_usd6 for period in periods),
+        Part.RESERVE: sum(period.reserve_usd6 for period in periods),
+        Part.HOLDERS: sum(period.holders_usd6 for period in periods),
+    }
+
+
+def _left_usd6(periods: Sequence[Period]) -> int:
+    arrived_usd6 = sum(period.income_usd6 + period.from_sale_usd6 for period in periods)
+    return arrived_usd6 - sum(recipients_usd6(periods).values())
+
+
+@dataclass(frozen=True)
+class Division:
+    """The parts add up to the money received. A part is negative if it added money, as the reserve
+    does when it is paid out."""
+
+    parts_usd6: dict[Part, int]
+
+    @classmethod
+    def of(cls, newest: Sequence[Period], life: Sequence[Period]) -> Division:
+        """Divide the money of the `newest` periods. `life` covers the cluster's whole past."""
+        undistributed_usd6 = _left_usd6(life)
+        found = recipients_usd6(newest) | {
+            Part.EARLIER: _left_usd6(newest) - undistributed_usd6,
+            Part.PROCEEDS: -sum(period.from_sale_usd6 for period in newest),
+            Part.UNDISTRIBUTED: undistributed_usd6,
+        }
+        return cls({part: found[part] for part in Part})
+
+    @property
+    def received(self) -> str:
+        return self._written(self._nearest(sum(self.parts_usd6.values())))
+
+    @property
+    def holders(self) -> str:
+        return self._written(self._nearest(self.parts_usd6[Part.HOLDERS]))
+
+    @property
+    def steps(self) -> dict[Part, str]:
+        """The signed amounts that lead from `received` to `holders`. Rounding the running total,
+        and not each amount, makes them add up."""
+        parts = [part for part in Part if part is not Part.HOLDERS]
+        amounts = (self.parts_usd6[part] for part in parts)
+        totals = map(self._nearest, accumulate(amounts, initial=self.parts_usd6[Part.HOLDERS]))
+        return {
+            part: ("−" if after > before else "+") + self._written(abs(after - before))
+            for part, (before, after) in zip(parts, pairwise(totals), strict=True)
+            if after != before
+        }
+
+    @property
+    def _decimals(self) -> int:
+        total_usd6 = sum(usd6 for usd6 in self.parts_usd6.values() if usd6 > 0)
+        if total_usd6 >= _WHOLE_DOLLARS_FROM_USD6:
+            return 0
+        return 2 if total_usd6 >= CENT else 6
+
+    def _nearest(self, usd6: int) -> int:
+        step: int = UNIT // 10**self._decimals
+        return (usd6 + step // 2) // step * step
+
+    def _written(self, usd6: int) -> str:
+        return dollars(usd6, decimals=self._decimals)

@@ -1,1 +1,0 @@
-"""The verbs that keep an owner's books: admissions, imports of income, and the audit."""

@@ -1,0 +1,1 @@
+"""Offers the contracts to web3, ape and Solidity projects."""

@@ -1,1 +1,0 @@
-"""The `Web3` that the library hands to programs."""

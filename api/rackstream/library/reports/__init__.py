@@ -1,0 +1,1 @@
+"""The results of simulations and shortcuts, and their charts."""

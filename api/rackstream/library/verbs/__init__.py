@@ -1,0 +1,1 @@
+"""The methods of `PlatformClient`, by role."""

@@ -1,0 +1,1 @@
+"""A reporter: collects GPU samples, agrees on metrics with its peers, posts them on chain."""

@@ -1,0 +1,1 @@
+"""Clusters, their shares, and the income that streams to the holders."""

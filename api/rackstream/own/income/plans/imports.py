@@ -1,0 +1,281 @@
+"""Plans the payments for the lines of an income statement.
+
+The contract would accept the same line twice, so three rules prevent double payments. Only one
+account may import a cluster's statements. Each payment's nonce is fixed in advance. The nonces at
+which an interrupted import's payments may still wait are used up first.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from contextlib import suppress
+from dataclasses import replace
+from typing import Final
+
+from rackstream.chain import roles
+from rackstream.chain.batches import read_each, read_together
+from rackstream.chain.contracts.totals import MissingEvents
+from rackstream.chain.plan import Plan, Step, Summary
+from rackstream.chain.platform import Platform
+from rackstream.chain.sending.plans import MAX_PENDING
+from rackstream.chain.views import IncomeKind
+from rackstream.domain.errors import Conflict, EventsUnavailable
+from rackstream.domain.formatting import CENT, abridged, counted, price
+from rackstream.domain.revenue.outside_income import pack_line_id, payment_id
+from rackstream.domain.revenue.stream.stream_days import span_of
+from rackstream.domain.signing.codec import reference_of, to_hex
+from rackstream.domain.telemetry.epochs import epoch_at
+from rackstream.domain.terms import Risk, ordinary_risk
+from rackstream.domain.types import Address
+from rackstream.own.clusters.gpu_models import find_gpu_model
+from rackstream.own.income.advance_payments import Payment, require_no_advance
+from rackstream.own.income.direct_payments import DirectPayments, stream_terms
+from rackstream.own.income.one_offs import is_windfall, require_lenders_first
+from rackstream.own.income.plans.keep_back import approvals_of_split, plan_keep_back
+from rackstream.own.income.plans.waterfall import note_warnings
+from rackstream.own.income.references import read_payments
+from rackstream.own.income.statements.lines import Line, describe_day, describe_days
+from rackstream.own.platform.reader import members_of
+
+_RENT_FACTOR: Final = 3
+"""Income above this multiple of the usual rent, for every hour, is implausible."""
+
+_UNKNOWN_RENT_CENTS: Final = 500
+_MIN_DAYS: Final = 31
+_LARGEST_LINES: Final = 5
+_NAMED_LINES: Final = 20
+
+_SALES_TERMS: Final = (
+    "Each line’s model, requests and tokens become public too.",
+    "Spend is not yet cash: you pay it now, even if a customer never pays its invoice. Do not"
+    " import those invoices as well.",
+)
+
+
+async def require_importer(platform: Platform, sender: Address, cluster_id: int) -> None:
+    """Raise Conflict unless `sender` is the account that may import the cluster's income. That is
+    the operator who was appointed first, or the issuer if the cluster has no operator."""
+    operators = await members_of(platform, roles.over(roles.OPERATOR, cluster_id))
+    importer = operators[-1] if operators else await platform.registry.read("issuerOf", cluster_id)
+    if sender != importer:
+        raise Conflict(
+            f"normally {importer} imports the income of cluster {cluster_id}, not your account. If"
+            " both accounts import the same statement at once, it is paid twice. If nobody else"
+            " imports this one, add --other-account",
+            value=sender,
+        )
+
+
+async def doubtful_nonces(platform: Platform, sender: Address, nonce: int) -> range:
+    """Return the nonces from `nonce` on that an interrupted import may have signed.
+
+    A node does not show transactions that wait behind a lost one. A new payment would fill the gap,
+    and could release an old payment of the same line.
+    """
+    journal = platform.client.journal
+    # Without this machine's record, the only trace of such an import is its unused allowance.
+    allowance = await platform.stablecoin.allowance(sender, platform.waterfall.address)
+    noted = journal.doubtful_nonces(sender, nonce)
+    if allowance and all(entry.nonce != nonce - 1 for entry in journal.entries(sender)):
+        return range(nonce, max(nonce + MAX_PENDING, noted.stop))
+    return noted
+
+
+async def plan_import(
+    platform: Platform,
+    sender: Address,
+    cluster_id: int,
+    due: dict[Line, int],
+    nonce: int | None = None,
+) -> Plan:
+    """Plan one payment for each line. Raises InsufficientFunds, or Conflict for an advance, or for
+    a windfall that would pass a lender by.
+
+    The caller must read the sender's next `nonce` first, and the past payments afterwards. If
+    another import runs at the same time, the nonces then collide and no line is paid twice.
+    """
+    if not due:
+        return Plan(note="nothing sent: the statement has no new line")
+    # A top-up cannot be prepaid: its reference is used. A later import sees a prepaid line as paid.
+    new = (line for line, usd6 in due.items() if usd6 == line.usd6)
+    await require_no_advance(
+        platform, cluster_id, (Payment(line.usd6, line.days, _reference_of(line)) for line in new)
+    )
+    stated = _stated_days(due)
+    await _require_no_windfall(platform, cluster_id, due, stated)
+    amounts = {_packed(line): usd6 for line, usd6 in due.items()}
+    kept = await plan_keep_back(platform, sender, cluster_id, amounts, span_of(stated.values()))
+    total = sum(due.values())
+    terms = [
+        f"Your account pays {price(total)} for {counted(len(due), 'line')} to cluster {cluster_id}."
+        " That cannot be taken back.",
+        "Each line’s amount and days become public, and a hash of its reference.",
+        *kept.terms,
+    ]
+    if any(line.note for line in due):
+        terms += _SALES_TERMS
+        terms += await note_warnings(platform, sender, cluster_id)
+    direct = await DirectPayments.to(platform, cluster_id)
+    day_counts = _day_counts(direct, due, stated)
+    terms += stream_terms(platform, *day_counts.values())
+    payments = (
+        _payment(direct, line, kept.rests_usd6[_packed(line)], day_counts[line]) for line in due
+    )
+    # An interrupted import can leave payments waiting behind a lost transaction. The first step
+    # would release them, so it must not be a payment itself.
+    approvals = await approvals_of_split(
+        platform, sender, income_usd6=sum(kept.rests_usd6.values()), deposit_usd6=kept.deposit_usd6
+    )
+    steps = [*(approvals or [await _same_approval(platform, sender)]), *kept.steps, *payments]
+    if nonce is not None:
+        steps = [replace(step, nonce=number) for number, step in enumerate(steps, nonce)]
+    return Plan(steps, terms, summary=Summary("Pay", "", total, _largest(due), cluster_id))
+
+
+def _stated_days(lines: Collection[Line]) -> dict[Line, range]:
+    """A bank's row has one date, even if it pays for a month. So a single day counts as stated only
+    for the sales of that day."""
+    return {line: line.days for line in lines if len(line.days) > 1 or line.note}
+
+
+async def _require_no_windfall(
+    platform: Platform, cluster_id: int, due: dict[Line, int], stated: Collection[Line]
+) -> None:
+    """Raise Conflict if the largest row without a period may be insurance money for lenders."""
+    line = max((line for line in due if line not in stated), key=due.__getitem__, default=None)
+    if line and await is_windfall(platform, cluster_id, due[line], line.days):
+        cause = (
+            f"{price(due[line])} for {line.label} is far above this cluster’s usual monthly rent."
+            " If it is rent, state its period in the file or with --days. If not, leave it out"
+            " with --not-income"
+        )
+        await require_lenders_first(platform, cluster_id, due[line], cause=cause)
+
+
+def _packed(line: Line) -> bytes:
+    return pack_line_id(line.id, line.days)
+
+
+def _day_counts(
+    direct: DirectPayments, due: dict[Line, int], stated: dict[Line, range]
+) -> dict[Line, int]:
+    """Count the days for which each line streams."""
+    span = span_of(stated.values())
+    return {line: direct.day_count(stated.get(line), span) for line in due}
+
+
+def _payment(direct: DirectPayments, line: Line, usd6: int, day_count: int) -> Step:
+    return direct.step(
+        usd6,
+        IncomeKind.OTHER,
+        _packed(line),
+        day_count=day_count,
+        text=f"Pay {price(usd6)} for {line.reference} ({describe_days(line.days)}).",
+        note=line.note,
+    )
+
+
+def _largest(due: dict[Line, int]) -> list[tuple[str, str]]:
+    """List the largest payments in the file's own words, and the sum of the others."""
+    lines = sorted(due, key=lambda line: -due[line])
+    facts = []
+    for line in lines[:_LARGEST_LINES]:
+        top_up = f" (top-up to {price(line.usd6)})" if due[line] < line.usd6 else ""
+        facts.append((line.label, price(due[line]) + top_up))
+    if others := lines[_LARGEST_LINES:]:
+        facts.append((counted(len(others), "other line"), price(sum(due[line] for line in others))))
+    return facts
+
+
+async def require_unpaid_elsewhere(
+    platform: Platform, sender: Address, cluster_id: int, lines: Collection[Line]
+) -> list[Risk]:
+    """Raise Conflict if another cluster of the sender was paid one of these lines. Return a risk
+    for each cluster that cannot be checked."""
+    unchecked = []
+    for other in await _other_clusters(platform, sender, cluster_id) if lines else ():
+        try:
+            payments = await read_payments(platform, other, [])
+        except MissingEvents, EventsUnavailable:
+            text = (
+                f"the node lacks past events, so cluster {other} was not checked for these lines."
+            )
+            unchecked.append(ordinary_risk(text))
+            continue
+        paid = {(key, payment.usd6) for key, payment in payments.items()}
+        if same := [line for line in lines if (line.id, line.usd6) in paid]:
+            options = abridged([f"--new {line.reference!r}" for line in same], _NAMED_LINES)
+            # Sales have no references of their own.
+            override = "--separate-income" if same[0].note else " ".join(options)
+            raise Conflict(
+                f"cluster {other} was already paid {len(same):,} of these lines"
+                f" ({price(sum(line.usd6 for line in same))}). Select this cluster's rows with"
+                f" --where. If each cluster has earned these amounts, add {override}",
+                value=same[0].reference,
+            )
+    return unchecked
+
+
+async def _other_clusters(platform: Platform, sender: Address, cluster_id: int) -> list[int]:
+    """List the other clusters of which the sender is an operator or the issuer."""
+    others = [n for n in range(1, await platform.registry.cluster_count() + 1) if n != cluster_id]
+    reads = [(platform.authority, "hasRole", roles.over(roles.OPERATOR, n), sender) for n in others]
+    memberships = await read_together(platform.client, reads, "latest")
+    issuers = await read_each(platform.registry, "issuerOf", of=others, block="latest")
+    return [
+        other
+        for other, (is_operator, _) in zip(others, memberships, strict=True)
+        if is_operator or issuers[other] == sender
+    ]
+
+
+def _reference_of(line: Line) -> str:
+    """Return a value of `--ref` that names this line: its own text if possible, or else hex."""
+    with suppress(ValueError):
+        if payment_id(reference_of(line.reference)) == line.id:
+            return line.reference
+    return to_hex(_packed(line))
+
+
+async def find_implausible(platform: Platform, cluster_id: int, due: dict[Line, int]) -> list[str]:
+    """List the reasons why the cluster cannot have earned these lines."""
+    early = await _date_doubts(platform, cluster_id, due)
+    return [*early, *await _size_doubts(platform, cluster_id, due)]
+
+
+async def _date_doubts(platform: Platform, cluster_id: int, lines: Collection[Line]) -> list[str]:
+    first_day = (await platform.cluster(cluster_id)).first_epoch // 24
+    early = sum(line.days.stop <= first_day for line in lines)
+    if not early:
+        return []
+    return [
+        f"The cluster went live on {describe_day(first_day)}, after the days of"
+        f" {counted(early, 'line')}. Delete the rows that are not its income."
+    ]
+
+
+async def _size_doubts(platform: Platform, cluster_id: int, due: dict[Line, int]) -> list[str]:
+    """Doubt a sum far above what the GPUs could earn. A line may be for a whole month."""
+    spec, _ = await platform.registry.spec_at(cluster_id, epoch_at(await platform.now()))
+    model = find_gpu_model(spec.gpu_model)
+    rent_usd6 = CENT * (model.rent_cents if model else _UNKNOWN_RENT_CENTS)
+    span = max(line.days.stop for line in due) - min(line.days.start for line in due)
+    days = max(span, _MIN_DAYS)
+    usual_usd6 = spec.gpu_count * 24 * days * rent_usd6
+    if sum(due.values()) <= _RENT_FACTOR * usual_usd6:
+        return []
+    return [
+        (
+            f"{counted(spec.gpu_count, 'GPU')} would earn only {price(usual_usd6)} in"
+            f" {counted(days, 'day')}, at {price(rent_usd6)} for every hour."
+            " Check the amounts' unit."
+        )
+    ]
+
+
+async def _same_approval(platform: Platform, sender: Address) -> Step:
+    """Plan an approval that leaves the waterfall's allowance as it is."""
+    coin = platform.stablecoin
+    waterfall = platform.waterfall.address
+    allowance = await coin.read("allowance", sender, waterfall)
+    return coin.step("approve", waterfall, allowance, text="Confirm the Waterfall's allowance.")

@@ -1,0 +1,1 @@
+"""Sells what GPUs do: inference, leases and prepaid capacity."""

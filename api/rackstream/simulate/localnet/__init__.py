@@ -1,0 +1,1 @@
+"""The chain, accounts, services and customers that all local systems share."""

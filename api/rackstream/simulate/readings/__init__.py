@@ -1,0 +1,1 @@
+"""`POST /v1/readings`: the local oracle's endpoint for uptime and utilisation."""

@@ -1,0 +1,1 @@
+"""`rackstream up`: keeps all services running, with simulated customers."""

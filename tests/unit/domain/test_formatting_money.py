@@ -1,0 +1,52 @@
+"""formatting.py: rounded down, or exact and read back."""
+
+from __future__ import annotations
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from rackstream.domain.amounts import parse_amount
+from rackstream.domain.formatting import (
+    add_up_in_cents,
+    dollars,
+    exact_dollars,
+    percent,
+    shares,
+    units,
+)
+
+
+@given(st.integers(0, 10**30))
+def test_exact_dollars__any_amount__reads_back(amount):
+    assert parse_amount(exact_dollars(amount), "amount") == amount
+
+
+def test_dollars__part_of_a_cent__is_rounded_down():
+    assert dollars(usd6=1_239_999) == "$1.23"
+    assert dollars(usd6=999_999_999_999) == "$999,999.99"
+    assert dollars(usd6=-1_239_999) == "-$1.23"
+    assert dollars(usd6=1_999_999, decimals=0) == "$1"
+
+
+def test_units__large_amount__has_thousands_separators():
+    assert units(1_234_567) == "1,234,567"
+
+
+def test_shares__fraction__has_no_trailing_zeros():
+    assert shares(1_500_000) == "1.5"
+    assert shares(2_000_000_000) == "2,000"
+    assert shares(1) == "0.000001"
+
+
+def test_percent__ratio__is_rounded_down():
+    assert percent(part=999_999, whole=1_000_000) == "99.99 %"
+    assert percent(part=1, whole=1) == "100.00 %"
+    assert percent(part=0, whole=0) == "–"
+
+
+@given(st.lists(st.integers(0, 10**15)))
+def test_add_up_in_cents__any_amounts__total_is_exact_and_each_within_a_cent(amounts):
+    cents = add_up_in_cents(amounts)
+    assert sum(cents) == sum(amounts) // 10_000 * 10_000
+    assert all(amount % 10_000 == 0 for amount in cents)
+    assert all(abs(rounded - exact) < 10_000 for rounded, exact in zip(cents, amounts, strict=True))

@@ -1,3 +1,0 @@
-"""A recorded deployment for the tests of routes."""
-
-from tests.support.deployments.fixtures import record, records  # noqa: F401
