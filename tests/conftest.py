@@ -5,8 +5,6 @@ The contracts are deployed by the code of `rackstream platform deploy`. Fixtures
 chain do not start one.
 """
 
-from __future__ import annotations
-
 import gc
 import os
 import tempfile

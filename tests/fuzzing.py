@@ -6,8 +6,6 @@ All targets run at once, each in one process after another; none is begun when t
 one has failed, which prints what reproduces it.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import re

@@ -1,7 +1,5 @@
 """Starts the command `rackstream`."""
 
-from __future__ import annotations
-
 import gc
 import io
 import sys

@@ -1,7 +1,5 @@
 """The version of the package. The build takes it from here, so this file imports no other."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Final
 

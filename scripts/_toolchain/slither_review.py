@@ -7,8 +7,6 @@ finding is named by its detector and by what it is about (`Contract.member`), so
 changes nothing.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -5,8 +5,6 @@ a stamp holding the lock's digest tells whether anything has to be done. The pac
 slow tests use come with `--development`.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import platform

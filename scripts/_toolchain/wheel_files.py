@@ -7,8 +7,6 @@ needs no npm, and the interfaces match the contracts that the wheel deploys.
 A start-up line gives ape its tools: see `api/rackstream/cli/project/README.md`.
 """
 
-from __future__ import annotations
-
 import json
 import lzma
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Contracts import downward only, and of other modules only what they show to others."""
 
-from __future__ import annotations
-
 import re
 
 from tests.architecture.tree import files, short, solidity_imports

@@ -1,7 +1,5 @@
 """The package's floors and their rooms. A module imports only what comes before it."""
 
-from __future__ import annotations
-
 import os
 import re
 from graphlib import TopologicalSorter

@@ -1,7 +1,5 @@
 """Every HTTP response is read with a size limit."""
 
-from __future__ import annotations
-
 import re
 
 from tests.architecture.tree import files, short

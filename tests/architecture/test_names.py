@@ -1,7 +1,5 @@
 """Names: unique contracts, errors that say whose they are, tests that say what they show."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from functools import cache

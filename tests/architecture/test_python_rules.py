@@ -1,7 +1,5 @@
 """Rules for the package's modules: who may use a library, the settings or the environment."""
 
-from __future__ import annotations
-
 import ast
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A term's kind is a field. No code writes or reads the label that stands for it."""
 
-from __future__ import annotations
-
 import ast
 import re
 

@@ -1,7 +1,5 @@
 """The repository as the architecture tests see it."""
 
-from __future__ import annotations
-
 import ast
 import os
 import re

@@ -1,7 +1,5 @@
 """What a chain's age costs its readers, in requests and in CPU time."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import time

@@ -1,7 +1,5 @@
 """How many reports of chips a reporter verifies and stores, beside bare P-384 verification."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import time

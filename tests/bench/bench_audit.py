@@ -1,7 +1,5 @@
 """`rackstream audit` of a million samples and 100,000 transfers of shares, as a user runs it."""
 
-from __future__ import annotations
-
 import json
 import os
 import resource

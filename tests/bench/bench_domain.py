@@ -1,7 +1,5 @@
 """What a reporter does with an epoch of a thousand GPUs sampled every minute."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 

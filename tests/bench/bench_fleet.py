@@ -1,7 +1,5 @@
 """A gateway with eight model servers: cache hits, balance, failover and speed."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -1,7 +1,5 @@
 """The same work on one Anvil: ours beside those who do it, or a part of it."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 

@@ -2,8 +2,6 @@
 and LiteLLM's proxy.
 """
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """How many GPUs a reporter measures, from signed batches to the report on chain."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from tempfile import TemporaryDirectory

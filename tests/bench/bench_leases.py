@@ -1,7 +1,5 @@
 """How soon after a day's last hour is final a keeper has the statements of 1,000 leases."""
 
-from __future__ import annotations
-
 import os
 import time
 

@@ -1,7 +1,5 @@
 """Confirms cache hits and failover with two real llama.cpp servers."""
 
-from __future__ import annotations
-
 import os
 import signal
 import time

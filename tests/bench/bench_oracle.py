@@ -1,7 +1,5 @@
 """How soon after an epoch its report is on chain, and what the oracle's operations cost."""
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import AsyncIterator
 

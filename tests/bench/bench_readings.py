@@ -1,7 +1,5 @@
 """What readings cost on ten clusters with a year of history, beside another release."""
 
-from __future__ import annotations
-
 import json
 import os
 import random

@@ -1,8 +1,6 @@
 """docs/live.md to the letter, behind a provider with 10 requests a second and a back end that lags
 two blocks. Then the requests that the idle machine makes at two-second blocks."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

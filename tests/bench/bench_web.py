@@ -1,7 +1,5 @@
 """How quickly the index reads the past, and how quick, light and exact the web pages are."""
 
-from __future__ import annotations
-
 import json
 import os
 import random

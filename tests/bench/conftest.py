@@ -1,7 +1,5 @@
 """What can be asked of a bench on the command line, and the fixtures that benches share."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from tempfile import TemporaryDirectory

@@ -1,7 +1,5 @@
 """Installs the programs that benchmarks compare with, each into an environment of its own."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

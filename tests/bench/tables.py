@@ -1,7 +1,5 @@
 """Tables of what was measured, and aims that are met or not."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from pathlib import Path

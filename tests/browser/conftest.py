@@ -1,7 +1,5 @@
 """One browser and one market for all tests of a module. The pages are answered without a socket."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Which changes of an order need another review."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Final
 

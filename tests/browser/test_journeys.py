@@ -1,7 +1,5 @@
 """Customers rent GPUs, manage API keys and chat in the browser."""
 
-from __future__ import annotations
-
 import json
 import threading
 from collections.abc import Iterator

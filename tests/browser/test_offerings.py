@@ -1,7 +1,5 @@
 """Investors subscribe and are refunded in the browser, with their own wallet."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """What the pages look like, and what they do by themselves."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Final

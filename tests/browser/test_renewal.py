@@ -1,7 +1,5 @@
 """The script puts new figures into a page that the reader is using."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 from typing import Final

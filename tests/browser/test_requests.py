@@ -1,7 +1,5 @@
 """Transactions that the server refuses to prepare, with the reason that the page shows."""
 
-from __future__ import annotations
-
 import httpx
 import pytest
 from ape import chain, networks

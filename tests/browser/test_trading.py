@@ -1,7 +1,5 @@
 """Investors trade shares in the browser, with their own wallets."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """Holders claim and choose payees in the browser, with their own wallet."""
 
-from __future__ import annotations
-
 import pytest
 from ape import chain, networks
 from ape.api import AccountAPI

@@ -5,8 +5,6 @@
 3. Print the table and write `out/verify/chaos.json`. Status 1 if anything did not hold.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import secrets

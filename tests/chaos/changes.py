@@ -5,8 +5,6 @@ of the newcomer is up by then, beside the one whose seat it takes, which goes on
 on chain.
 """
 
-from __future__ import annotations
-
 import json
 from abc import abstractmethod
 from collections.abc import Mapping

@@ -5,8 +5,6 @@ the others are counted, that one is not; then the arbiter speaks. The signers, w
 not to blame.
 """
 
-from __future__ import annotations
-
 from abc import abstractmethod
 from dataclasses import dataclass
 from typing import Any, ClassVar, Final

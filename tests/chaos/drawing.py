@@ -1,7 +1,5 @@
 """A schedule from a seed: the same seed and scale, the same schedule."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
 from typing import Final

@@ -1,7 +1,5 @@
 """What a fault is, and what it may ask of the replay."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable
 from typing import ClassVar, Protocol

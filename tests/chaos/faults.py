@@ -6,8 +6,6 @@ A passing fault ends soon after the epoch does, before its report is waited for.
 dispute lasts too, and ends after the held one; then ends a change of who reports.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import random

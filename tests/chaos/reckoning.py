@@ -4,8 +4,6 @@ Held against each other are what the chain counted, what reporters acknowledged 
 in the reporters' databases, and a count of what the agents measured, second by second.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import Counter

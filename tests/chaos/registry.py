@@ -4,8 +4,6 @@ An act looks first whether it is done. So it can be seen to again when the chain
 back, as whoever sent a transaction does until nothing can undo it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from types import SimpleNamespace

@@ -15,8 +15,6 @@ For each epoch:
 7. Anvil's state is kept: a kill takes the chain back to here.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable, Callable

@@ -1,7 +1,5 @@
 """What a run came to: a table for people, and a file."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass
 from typing import Any

@@ -1,7 +1,5 @@
 """A whole run: the stage, the system on it, the replay, the reckoning."""
 
-from __future__ import annotations
-
 import time
 from collections import Counter
 from collections.abc import Callable, Mapping

@@ -1,7 +1,5 @@
 """Which fault strikes when, and whom; `drawing` makes it of a seed before anything runs."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The stage of a replay: what was announced before its first epoch is on chain."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 from types import SimpleNamespace

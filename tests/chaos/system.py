@@ -8,8 +8,6 @@ and lead to whoever has it. The doors write down what reporters acknowledged: wh
 against.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

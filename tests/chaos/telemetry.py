@@ -1,7 +1,5 @@
 """What the agents of a replay measure: drawn from the seed, written as a trace for each cluster."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """A short replay under every fault, and what makes a long one worth its time."""
 
-from __future__ import annotations
-
 from collections import Counter
 from itertools import pairwise
 

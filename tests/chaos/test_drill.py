@@ -5,8 +5,6 @@ GPU's replacement. The short version has fast blocks, and replaces only the keys
 keeper. RACKSTREAM_DRILL=whole runs all of it.
 """
 
-from __future__ import annotations
-
 import itertools
 import json
 import os

@@ -4,8 +4,6 @@ Only the GPUs and the passing of time are simulated. The short version ends when
 found each other. RACKSTREAM_LAUNCH=whole runs all of it, on a wheel installed without the lock.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

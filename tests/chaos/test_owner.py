@@ -3,8 +3,6 @@
 Only the GPUs, their monitoring and the passing of time are simulated.
 """
 
-from __future__ import annotations
-
 import re
 import shutil
 import uuid

@@ -4,8 +4,6 @@ A statement that begins with `needs` or `may be` is a demand on the user. All ot
 A break removes an offer, or adds a demand to a subject that the release had.
 """
 
-from __future__ import annotations
-
 import argparse
 import inspect
 import json

@@ -4,8 +4,6 @@ Commands build most of these keys by hand, and some only in rare states, so they
 source. The search starts at a command's function, and follows every call that passes on `run`.
 """
 
-from __future__ import annotations
-
 import ast
 import inspect
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """What the newest release's manual shows is there today, or the changelog has its upgrade step."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """Commands as processes of their own, with everything that they start in sight."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """Installs a wheel of this tree as pip would: with the newest dependencies, not the locked ones."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

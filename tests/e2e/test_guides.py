@@ -3,8 +3,6 @@
 They run on a wheel that is installed without the lock file, as users get it.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`make up`'s own process: everything stands, what dies stands up again, nothing is left behind."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """A stranger without a wallet invests, asks the model, finds their part, and claims."""
 
-from __future__ import annotations
-
 import re
 from decimal import Decimal
 

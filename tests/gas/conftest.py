@@ -1,7 +1,5 @@
 """`pytest tests/gas --update-ledger` writes the ledger anew instead of comparing with it."""
 
-from __future__ import annotations
-
 import pytest
 
 

@@ -1,7 +1,5 @@
 """Gas of disputing figures: whole transactions."""
 
-from __future__ import annotations
-
 from ape import chain
 from ape.api import AccountAPI
 

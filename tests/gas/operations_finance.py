@@ -1,7 +1,5 @@
 """Gas of raising money for a cluster: whole transactions, as receipts state them."""
 
-from __future__ import annotations
-
 from ape.api import AccountAPI, ReceiptAPI
 from eth_utils.address import to_checksum_address
 from eth_utils.crypto import keccak

@@ -1,7 +1,5 @@
 """Gas of loans: what lenders, keepers and the Waterfall do."""
 
-from __future__ import annotations
-
 from ape import chain
 from ape.api import ReceiptAPI
 

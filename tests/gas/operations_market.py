@@ -1,8 +1,6 @@
 """Gas of trades, leases and loans against shares. Income streams, every holding rule is on, and
 allowances are limited. Statements have three signatures of four reporters."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from ape import chain

@@ -1,7 +1,5 @@
 """Gas of what holders, customers and keepers do: whole transactions, as receipts state them."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

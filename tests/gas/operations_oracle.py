@@ -1,7 +1,5 @@
 """Gas of the oracle's operations: whole transactions, as receipts state them."""
 
-from __future__ import annotations
-
 from ape.api import AccountAPI
 
 from tests.support.contracts.bulk import live_clusters

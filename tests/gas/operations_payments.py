@@ -1,7 +1,5 @@
 """Gas of paying for inference: whole transactions, as receipts state them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from ape import chain

@@ -1,7 +1,5 @@
 """Gas of prepaid revenue: whole transactions, once every slot has been written."""
 
-from __future__ import annotations
-
 from ape.api import AccountAPI
 
 from rackstream.chain.contracts.prepayments import BATCH

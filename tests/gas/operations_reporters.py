@@ -1,7 +1,5 @@
 """Gas of what operators of reporters do, and of proving that one lied: whole transactions."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from ape.api import AccountAPI

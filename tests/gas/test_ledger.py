@@ -1,7 +1,5 @@
 """The gas of every operation, under version control: a change of it is a change to be looked at."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The gas of loans, on a chain of their own. The ledger is updated like the other one."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

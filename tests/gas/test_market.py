@@ -1,7 +1,5 @@
 """The gas of the market, in a ledger of its own. `make gas` updates it."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """One prepared chain state per session, shared by the modules' reporters."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.deployments.chain_state import make_chain_state

@@ -1,7 +1,5 @@
 """The agent as a separate process, with reporters that listen on real ports."""
 
-from __future__ import annotations
-
 import json
 import os
 import resource

@@ -3,8 +3,6 @@
 The tests share the processes and must run in order.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import signal

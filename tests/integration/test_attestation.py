@@ -5,8 +5,6 @@ Cluster 1 has an offering's acceptance test and a lease. One of its eight GPUs i
 tests share the processes and must run in order.
 """
 
-from __future__ import annotations
-
 import shlex
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """`rackstream audit` of real reporters' reports, with published, kept and changed samples."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from collections.abc import AsyncIterator

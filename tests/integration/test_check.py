@@ -1,7 +1,5 @@
 """What `rackstream oracle check` finds, on a real deployment with one thing wrong at a time."""
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 import socket

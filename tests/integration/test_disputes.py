@@ -1,7 +1,5 @@
 """Figures are disputed while real reporters go on: what is counted, who pays, and what is told."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Iterator
 from contextlib import contextmanager
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Hours in which nothing ran: neither reporters nor agents."""
 
-from __future__ import annotations
-
 from rackstream.domain.telemetry.epochs import epoch_end
 from rackstream.domain.types import CLOSE_SECONDS, Epoch
 from rackstream.oracle.server.samples.manifests import LOST_AFTER_SECONDS

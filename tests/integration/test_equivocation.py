@@ -1,8 +1,6 @@
 """A reporter signs different reports for different peers: the others prove it, and it loses its
 bond."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncIterator
 from typing import Any

@@ -3,8 +3,6 @@
 The tests share the processes. Each continues with the next epoch and leaves all reporters running.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import random

@@ -1,7 +1,5 @@
 """Reporters finalize posted figures after the dispute window."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from functools import partial
 

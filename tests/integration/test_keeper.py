@@ -1,7 +1,5 @@
 """Keepers as real processes: income reaches the holders' stream without anybody's help."""
 
-from __future__ import annotations
-
 import re
 import time
 

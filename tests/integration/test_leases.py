@@ -4,8 +4,6 @@ Three reporters run this release, one of them with a remote signer. The fourth i
 last release without leases. The tests share the processes and must run in order.
 """
 
-from __future__ import annotations
-
 import io
 import subprocess
 import sys

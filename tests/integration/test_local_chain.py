@@ -1,7 +1,5 @@
 """The demo's chain and its hand on it, through crashes of the node."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

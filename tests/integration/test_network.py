@@ -1,7 +1,5 @@
 """Reporters with a faulty network: a relay in front of one of them delays or drops requests."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The process, with OpenAI's client and with plain HTTP."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

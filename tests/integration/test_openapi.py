@@ -3,8 +3,6 @@
 schemathesis generates the requests and checks status, media type and schema of the responses.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from typing import Any

@@ -1,7 +1,5 @@
 """A reporter answers any request with a result or a typed problem document."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncIterator
 from urllib.parse import quote

@@ -1,8 +1,6 @@
 """ProposalValidator: which proposals with lists of batches a reporter signs. The test plays all
 other reporters."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import chain

@@ -1,7 +1,5 @@
 """The revenue audit by hour: busy but unbilled time, and payments by related parties."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from typing import Any

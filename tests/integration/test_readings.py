@@ -1,7 +1,5 @@
 """A page or answer reads what it shows, whatever the number of clusters."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import re

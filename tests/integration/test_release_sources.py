@@ -1,7 +1,5 @@
 """The compiler gives the released code: from the checkout, and from the input for explorers."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import subprocess

@@ -3,8 +3,6 @@
 The tests share the processes and must run in order.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncIterator
 from typing import Any

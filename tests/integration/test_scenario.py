@@ -1,7 +1,5 @@
 """Short lives on a real chain: the contracts and the exact model agree, whatever happens."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

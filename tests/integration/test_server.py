@@ -1,7 +1,5 @@
 """The time that clients have on a connection that they use again."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import time

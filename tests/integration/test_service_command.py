@@ -1,7 +1,5 @@
 """Each service describes its environment variables, and names those that are missing."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 

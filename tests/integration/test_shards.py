@@ -3,8 +3,6 @@
 The tests share the processes and must run in order: each reports the next epoch.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncIterator

@@ -4,8 +4,6 @@ The first reporter's two keys are in a separate anvil behind a relay. The second
 local keys; the others use one key for both.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncIterator, Mapping

@@ -1,7 +1,5 @@
 """A silent connection blocks neither a service nor its replacement, and they never both write."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from contextlib import AsyncExitStack

@@ -1,7 +1,5 @@
 """The example hook, with OpenSSH's real server and client on this machine."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import shutil

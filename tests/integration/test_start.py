@@ -1,7 +1,5 @@
 """Starting and stopping a reporter, and the errors that prevent a start."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 import tempfile

@@ -1,7 +1,5 @@
 """Requests from agents and clients: what a reporter accepts, and how it rejects everything else."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncIterator, Callable

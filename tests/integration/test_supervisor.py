@@ -1,7 +1,5 @@
 """Processes that live and die together."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

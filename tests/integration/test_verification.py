@@ -1,7 +1,5 @@
 """Checks a reporter's answer against the chain."""
 
-from __future__ import annotations
-
 import copy
 import re
 from collections.abc import AsyncIterator

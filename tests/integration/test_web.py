@@ -1,7 +1,5 @@
 """The web pages show what the contracts answer, to the unit."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """The REST API of the web pages returns the contracts' figures, to the unit."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 
 import httpx

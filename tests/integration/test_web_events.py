@@ -1,7 +1,5 @@
 """Event streams of `rackstream web`, as a client of the running process sees them."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncIterator, Iterator

@@ -2,8 +2,6 @@
 sign.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 
 import httpx

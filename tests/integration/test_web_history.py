@@ -1,7 +1,5 @@
 """The REST routes that need the index of past events, compared with the contracts."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import AsyncIterator

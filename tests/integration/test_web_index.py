@@ -1,7 +1,5 @@
 """The web pages with an index: a real process that is killed and started again."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import replace
 

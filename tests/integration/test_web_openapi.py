@@ -3,8 +3,6 @@
 schemathesis generates the requests and checks status, media type and schema of the responses.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -3,8 +3,6 @@
 Amounts are in 10⁻⁶ dollars, times in seconds. Whole units appear only where money moves.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from fractions import Fraction
 from math import ceil, floor

@@ -4,8 +4,6 @@ Written from the words of IClusterShare alone: shares are taken one by one and n
 that could be counted, so that an error here is unlikely to be the contract's.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 ALL = 2**64 - 1

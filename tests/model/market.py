@@ -4,8 +4,6 @@ Each operation returns whether it is allowed, and changes nothing otherwise. Amo
 dollars and 10⁻⁶ shares.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, field
 from fractions import Fraction

@@ -4,8 +4,6 @@ Each operation returns whether it is allowed. After a refused one, the caller di
 changes, as the chain does. Amounts are in 10⁻⁶ dollars and 10⁻⁶ shares.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, field
 from fractions import Fraction

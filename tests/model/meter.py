@@ -1,7 +1,5 @@
 """A cluster's reports, all of them kept: what MetricsOracle answers, by definition."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from tests.support.contracts.oracle import GRACE_SECONDS, Figures, Reading, end_of

@@ -3,8 +3,6 @@
 On the stream in rational numbers: shares whose income is assigned earn for their payee.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass, field

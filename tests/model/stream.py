@@ -4,8 +4,6 @@ Each funding is kept for itself: an amount that streams evenly from its second t
 streams in an interval is divided at once among all who earn, by their shares: no index, no rates.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """A facility against the rational model, on a chain with a real Waterfall, registry and share."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from fractions import Fraction

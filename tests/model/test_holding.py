@@ -6,8 +6,6 @@ either taker, encumbrance, forced transfer and recovery. The newer taker's pledg
 assigned: at no act does anybody's income change.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """ShareMarket and Leases against the rational model, on a chain with the real core."""
 
-from __future__ import annotations
-
 from collections import Counter
 from fractions import Fraction
 from itertools import product

@@ -3,8 +3,6 @@
 Only the oracle is replaced: without reports, nobody could borrow after the first hours.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 from copy import deepcopy

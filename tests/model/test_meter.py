@@ -5,8 +5,6 @@ which keeps a few words, must answer what the model finds by searching through e
 ever was. `contracts/oracle/README.md` has the equations.
 """
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass, field
 

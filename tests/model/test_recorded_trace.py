@@ -6,8 +6,6 @@ pandas takes nothing from `rackstream.domain` but the form in which the two are 
 tests/README.md says where to get the file.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from fractions import Fraction
 from itertools import groupby

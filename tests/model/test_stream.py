@@ -1,7 +1,5 @@
 """ClusterShare against the stream in rational numbers, on a chain; pledges and orders with it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from fractions import Fraction

@@ -1,7 +1,5 @@
 """Waterfall against the rational model, on a chain with real reports of a real oracle."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import Any

@@ -4,8 +4,6 @@ Epochs, reports, specifications and debts are kept as they happened. Every due i
 history anew, in fractions; nothing is accumulated but what was assigned.
 """
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass, field
 from fractions import Fraction

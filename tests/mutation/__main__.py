@@ -7,8 +7,6 @@
    explanation has nothing to explain.
 """
 
-from __future__ import annotations
-
 import argparse
 import fcntl
 import json

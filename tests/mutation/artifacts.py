@@ -1,7 +1,5 @@
 """A mutant in forge's compiled artifacts. The sources stay as they are, so no test is compiled."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

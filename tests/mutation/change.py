@@ -1,7 +1,5 @@
 """What an operator of mutation does to a source: it replaces one span of bytes."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from tests.mutation.syntax import Node

@@ -1,7 +1,5 @@
 """Mutants of expressions: other operators, bounds, widths, roundings, constants and parties."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """Whether the tests tell a mutant from the original, one stage after the other until one does."""
 
-from __future__ import annotations
-
 import json
 import threading
 import time

@@ -1,7 +1,5 @@
 """All mutants of a source: every operator at every place where it applies."""
 
-from __future__ import annotations
-
 import hashlib
 from collections import Counter
 from collections.abc import Iterable, Iterator

@@ -4,8 +4,6 @@ Only where the order can matter, as far as the text tells: one writes what the o
 calls what may do anything while the other looks at, writes or tells more than its own variables.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from itertools import pairwise

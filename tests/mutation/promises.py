@@ -4,8 +4,6 @@ For each promise, one mutant removes a rule that keeps it. Only that promise's i
 it must fail with one of its own messages.
 """
 
-from __future__ import annotations
-
 import sys
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Makes the mutants of a Python source with cosmic-ray's operators."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Iterator
 from copy import deepcopy

@@ -5,8 +5,6 @@
 2. The page tests and stories, which check most of what the readers compute.
 """
 
-from __future__ import annotations
-
 import sys
 from collections import defaultdict
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """What a trial found: tables for people, the same as JSON for programs."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace

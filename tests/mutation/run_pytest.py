@@ -5,8 +5,6 @@ project early would go on with what the last run compiled. Ends with pytest's st
 DOES_NOT_COMPILE.
 """
 
-from __future__ import annotations
-
 import sys
 
 import pytest

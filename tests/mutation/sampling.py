@@ -1,7 +1,5 @@
 """Which mutants are tried when not all are: the same ones every time, of every kind its share."""
 
-from __future__ import annotations
-
 import hashlib
 from collections import defaultdict
 from collections.abc import Iterable

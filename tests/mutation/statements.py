@@ -1,7 +1,5 @@
 """Mutants of statements: checks, modifiers, writes, calls and events that go."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from tests.mutation.change import Change, remove, replace

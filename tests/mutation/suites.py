@@ -8,8 +8,6 @@
 4. The models, where one is of a module that uses the source.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import re

@@ -1,7 +1,5 @@
 """The survivors against `survivors.toml`, which says why each of them is no gap in the tests."""
 
-from __future__ import annotations
-
 import tomllib
 from collections.abc import Iterable, Mapping
 from pathlib import Path

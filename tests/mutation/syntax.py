@@ -1,7 +1,5 @@
 """Solidity sources as trees, from the compiler's own syntax tree with types and places."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """Finds the refusals and warnings in plans that no unit test reaches."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Container, Iterator
 

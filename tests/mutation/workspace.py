@@ -1,7 +1,5 @@
 """Copies of the repository in which mutants are judged; the working tree is never touched."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal

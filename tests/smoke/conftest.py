@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 from tests.e2e.conftest import start
 
 __all__ = ["start"]

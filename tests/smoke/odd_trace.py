@@ -1,7 +1,5 @@
 """A trace of everything that a file may be. Times are whole seconds from the file's first."""
 
-from __future__ import annotations
-
 import random
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The demo on odd traces: real agents, reporters, gateway and contracts, and an exact count."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from fractions import Fraction

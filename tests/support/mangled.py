@@ -1,7 +1,5 @@
 """Malformed input from a broken or hostile sender."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from copy import deepcopy

@@ -3,8 +3,6 @@
 HYPOTHESIS_PROFILE=deep tries many random ones instead.
 """
 
-from __future__ import annotations
-
 import os
 
 from hypothesis import HealthCheck, settings

@@ -6,8 +6,6 @@
 4. Write the report. Status 1 if a theorem is not proved, or a wrong variant is not refuted.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -5,8 +5,6 @@ and only if the bit vectors have one. In halmos's environment, by `python -m tes
 anything is proved.
 """
 
-from __future__ import annotations
-
 import random
 import sys
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """halmos's own environment: nothing else should have to take the version of its solver."""
 
-from __future__ import annotations
-
 import hashlib
 import subprocess
 import sys

@@ -10,8 +10,6 @@ proved. Effort is counted in the solver's steps: what is proved does not depend 
 machine is.
 """
 
-from __future__ import annotations
-
 import sys
 from typing import Any
 

@@ -10,8 +10,6 @@ The translation is exact: the integers have a solution if and only if the bit ve
 `check_integers.py` holds it against small vectors.
 """
 
-from __future__ import annotations
-
 import itertools
 import re
 from collections import defaultdict

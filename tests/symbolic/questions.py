@@ -1,7 +1,5 @@
 """What is put to halmos, as the compiler reads it from the contracts here; what it answered."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ Over the integers where that can be said (`integers.py`), over the bit vectors w
 is held against the bit vectors themselves before it is given out.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 

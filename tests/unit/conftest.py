@@ -1,7 +1,5 @@
 """Settings that make all unit tests cheaper."""
 
-from __future__ import annotations
-
 import gc
 from collections.abc import Iterator
 from contextlib import nullcontext

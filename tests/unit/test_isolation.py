@@ -1,7 +1,5 @@
 """What a test can read from the chain does not depend on the files that ran before it."""
 
-from __future__ import annotations
-
 from ape import chain
 
 from tests.support.chain.isolation import own_branch

@@ -1,7 +1,5 @@
 """A search of `make test` does not depend on what the process imported before."""
 
-from __future__ import annotations
-
 import sys
 from importlib import import_module
 

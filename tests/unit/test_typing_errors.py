@@ -1,7 +1,5 @@
 """Mistyped input is refused, and no message offers a wrong value to paste back."""
 
-from __future__ import annotations
-
 import pytest
 
 from rackstream.base.tables.numbers import parse_amounts

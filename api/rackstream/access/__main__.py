@@ -5,8 +5,6 @@ It runs until SIGTERM or SIGINT. Lessees keep their access when it stops.
 The exit status is 0 after a requested stop, 1 after a failure, and 2 for unusable settings.
 """
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 import signal

@@ -1,7 +1,5 @@
 """Watches a cluster's leases, and runs the operator's hook program to grant or revoke access."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Determines which lessees get access to this machine's GPUs."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from collections.abc import Set as AbstractSet
 

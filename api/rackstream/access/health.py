@@ -1,7 +1,5 @@
 """Tells `status` whether `access` runs in a data folder, and how it fares. It needs no port."""
 
-from __future__ import annotations
-
 import fcntl
 import time
 from collections.abc import Iterator

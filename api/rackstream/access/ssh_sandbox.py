@@ -12,8 +12,6 @@ processes and deletes its files. If root runs this hook, the sandbox runs as the
 The supervisor also measures the sandbox's memory, and restarts a sandbox that exceeds its limit.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import fcntl

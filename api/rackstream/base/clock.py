@@ -8,8 +8,6 @@ Time is Unix time. A clock may stand still or jump ahead by hours. It never goes
 when the system clock is corrected.
 """
 
-from __future__ import annotations
-
 import time
 from typing import Protocol
 

@@ -1,7 +1,5 @@
 """Runs coroutines concurrently, with deterministic results and errors."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sized
 from contextlib import asynccontextmanager

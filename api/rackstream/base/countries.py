@@ -1,7 +1,5 @@
 """Parses and names countries. The contracts store them as ISO 3166-1 numbers."""
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections.abc import Iterable, Mapping

@@ -1,7 +1,5 @@
 """Time limits for work on this machine, which grow when the machine is busy."""
 
-from __future__ import annotations
-
 import os
 import time
 from typing import Final

@@ -1,7 +1,5 @@
 """Loads a service's signing key from a keystore or remote signer, and rejects unsafe keys."""
 
-from __future__ import annotations
-
 import hmac
 from dataclasses import dataclass, field
 from functools import cache

@@ -1,7 +1,5 @@
 """Sets up the services' logs. Write errors are ignored, and secrets are removed from URLs."""
 
-from __future__ import annotations
-
 import logging
 import sys
 import traceback

@@ -1,7 +1,5 @@
 """Spells an option for a message: `--min-shares` in a terminal, and `min_shares` in Python."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

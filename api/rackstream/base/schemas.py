@@ -4,8 +4,6 @@ Amounts and shares are integers in Python, and strings in JSON. Hashes are hexad
 Times are Unix seconds.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import ItemsView, KeysView, Mapping, Sequence
 from datetime import UTC, datetime

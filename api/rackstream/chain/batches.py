@@ -6,8 +6,6 @@ Event queries are combined too. Readers register the events they need, and `Rece
 them in one request. It also caches the block headers that readers use to detect a reorganisation.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterable, Sequence

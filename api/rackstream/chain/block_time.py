@@ -1,7 +1,5 @@
 """Converts durations to numbers of blocks, using the chain's measured block time."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass
 from fractions import Fraction

@@ -4,8 +4,6 @@ The calls are compiled into a small EVM program, and `eth_call` runs it as if it
 So the node needs no extension, and nothing has to be deployed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from itertools import chain
 from typing import Final, Protocol

@@ -7,8 +7,6 @@ The Base chain serves receipts before their block is sealed, and load-balanced n
 client returns a receipt only once its block exists, and never reads older state afterwards.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable, Mapping, Sequence

@@ -4,8 +4,6 @@ The demo and tests run a local chain faster or slower than real time. This clock
 follow that chain's time. It has its own blocking connection, because all clocks are synchronous.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from typing import Any

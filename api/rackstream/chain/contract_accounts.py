@@ -1,7 +1,5 @@
 """Verifies signatures of contract accounts (ERC-1271) by asking the account itself."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from rackstream.chain.client import ChainClient

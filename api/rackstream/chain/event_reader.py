@@ -1,7 +1,5 @@
 """Reads past events in windows of blocks, with their block times."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Sequence
 from typing import Final

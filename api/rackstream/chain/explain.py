@@ -11,8 +11,6 @@ their unit: `{amount:usd}`, `{amount:shares}`, `{deadline:time}`, `{rate:bps}`, 
 `{roleId:role}`. `{amount:share_count}` adds the noun, as in "1 share".
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import cache

@@ -1,7 +1,5 @@
 """Follows a contract's events. Events of older ("settled") blocks are read once and cached."""
 
-from __future__ import annotations
-
 import asyncio
 from bisect import bisect_right
 from collections.abc import Awaitable, Callable, Mapping, Sequence

@@ -12,8 +12,6 @@ reader therefore asks for an event that must exist: a deployed contract's creati
 is repeated from time to time, because a node may delete the event later.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 import re

@@ -1,7 +1,5 @@
 """Names public chains, and checks the URLs of their nodes."""
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from rackstream.domain.errors import ConfigurationError

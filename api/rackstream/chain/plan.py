@@ -4,8 +4,6 @@ A planner reads the chain and returns a `Plan`; it sends nothing. Commands, the 
 and the keeper differ only in who signs the steps.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial, wraps

@@ -13,8 +13,6 @@
   Such a node is used again once it has recovered.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 import time

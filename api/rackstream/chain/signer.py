@@ -4,8 +4,6 @@ Accounts differ only in how they sign. This module handles one account's transac
 `sending` sends whole plans. Services use `service.transactions`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Checks the steps of a plan against the next block, before anybody signs them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import takewhile
 

@@ -1,7 +1,5 @@
 """Writes a deployment's addresses and ABIs for programs in other languages."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncIterator, Sequence
 from itertools import count

@@ -1,8 +1,6 @@
 """Defines `rackstream account`, which manages keys in encrypted keystore files. Ape and the
 services can read these files too."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

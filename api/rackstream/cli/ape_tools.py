@@ -1,7 +1,5 @@
 """Gives ape the programs that its plugins run: Anvil, with a free port, and the compiler."""
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

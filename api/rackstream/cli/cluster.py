@@ -1,7 +1,5 @@
 """Assembles `rackstream cluster` from the subcommands of several features."""
 
-from __future__ import annotations
-
 import rackstream.cli.cluster_revenue
 import rackstream.finance.loans.commands.specs
 import rackstream.invest.history.commands

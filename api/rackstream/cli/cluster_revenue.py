@@ -1,7 +1,5 @@
 """Defines the subcommands of `rackstream cluster` that show who paid for a cluster's GPUs."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 import click

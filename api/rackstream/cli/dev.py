@@ -1,7 +1,5 @@
 """Defines the verbs of `rackstream dev` that need more than the features: the library, or ape."""
 
-from __future__ import annotations
-
 from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Writes the files that Etherscan and Sourcify need to verify contracts. It uploads nothing."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncIterator
 from contextlib import suppress

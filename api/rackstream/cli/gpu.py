@@ -1,7 +1,5 @@
 """Defines `rackstream gpu`, which checks the reports that GPUs sign. It needs no chain."""
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import asdict, dataclass, replace

@@ -1,7 +1,5 @@
 """Adds to `rackstream platform` the subcommands that need a compiler or several features."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Defines `rackstream profile`, which selects the chain, deployment record and account to use."""
 
-from __future__ import annotations
-
 import json
 from functools import partial
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Defines `rackstream platform status`. It belongs to no feature, because it reads several."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import TYPE_CHECKING
 

@@ -3,8 +3,6 @@
 All tables fit a terminal of 80 columns.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 

@@ -11,8 +11,6 @@
 Exit status: 0 success, 1 rejected or unreachable, 2 invalid settings or arguments.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import secrets

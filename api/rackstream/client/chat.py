@@ -1,7 +1,5 @@
 """Asks a gateway one question and pays for it, without user interaction."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass

@@ -11,8 +11,6 @@
 False terms cannot harm the payer: the key works for one contract and gateway only (see the README).
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Iterator
@@ -237,7 +235,7 @@ class Client:
         """Create an `httpx.Client` transport that pays with this client's key, within its limit."""
         return PayingTransport(self.url, self.channel)
 
-    def openai(self) -> OpenAI:
+    def openai(self) -> "OpenAI":
         """Create an OpenAI client that pays with this client's key, within its limit.
 
         Raises ConfigurationError if the package `openai` is not installed.

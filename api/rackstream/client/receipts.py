@@ -1,7 +1,5 @@
 """Fetches a customer's receipts and spending. Requests carry a signed token, never the API key."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field

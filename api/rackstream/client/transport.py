@@ -9,8 +9,6 @@ OpenAI's.
 Payment errors (SpendLimitReached, OfferRefused) pass through the client unchanged.
 """
 
-from __future__ import annotations
-
 from collections.abc import Generator
 from typing import Final
 

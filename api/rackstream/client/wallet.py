@@ -3,8 +3,6 @@
 Each transaction is awaited until it is mined. Amounts are in 10⁻⁶ dollars, times in Unix seconds.
 """
 
-from __future__ import annotations
-
 import secrets
 from dataclasses import replace
 from typing import Final

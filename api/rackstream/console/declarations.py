@@ -4,8 +4,6 @@ A shared verb takes the method's parameters and docstring. An order also takes `
 after the method's positional parameters. A declaration adds only the console's own spellings.
 """
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -202,8 +200,7 @@ def _derived_signature(
 
 
 def _without_self(method: Callable[..., Any]) -> Signature:
-    # The library imports web3's `Contract` only when a program asks for one.
-    signature = inspect.signature(method, eval_str=True, locals={"Contract": object})
+    signature = inspect.signature(method)
     _, *parameters = signature.parameters.values()
     return signature.replace(parameters=parameters)
 

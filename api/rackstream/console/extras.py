@@ -1,7 +1,5 @@
 """Prepares an `ape console`: the verbs, Ctrl-C, time travel, and `Contract(address)`."""
 
-from __future__ import annotations
-
 import gc
 import sys
 from collections.abc import Callable, Mapping

@@ -1,7 +1,5 @@
 """The console's help: a few verbs that work on the chain at hand, or all verbs by role."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from typing import Final

@@ -1,7 +1,5 @@
 """Spells the commands that notices and errors suggest as the console's verbs."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Callable

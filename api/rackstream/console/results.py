@@ -1,8 +1,6 @@
 """Defines the results of console commands. They match `--json`, except that amounts are
 integers."""
 
-from __future__ import annotations
-
 import builtins
 import sys
 from typing import Any

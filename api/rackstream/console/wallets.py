@@ -1,7 +1,5 @@
 """Resolves the accounts that users name in the console to addresses and signers."""
 
-from __future__ import annotations
-
 from ape import accounts
 from ape.api import AccountAPI
 

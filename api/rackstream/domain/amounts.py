@@ -7,8 +7,6 @@ Files follow stricter rules (`kit/units.py`), because nobody is shown how their 
 "1,234" is rejected: it means 1234 in some countries and 1.234 in others.
 """
 
-from __future__ import annotations
-
 import re
 from decimal import Decimal, InvalidOperation
 from fractions import Fraction

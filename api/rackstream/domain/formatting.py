@@ -1,7 +1,5 @@
 """Formats amounts and times for people. Dollars and shares are integers with six decimals."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Removes passwords and access keys from URLs before they reach a log, an answer or an error."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 from urllib.parse import urlsplit

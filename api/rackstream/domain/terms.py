@@ -5,8 +5,6 @@ text and cluster are fields, and no code reads them from its wording. A plain st
 An f-string turns a term into a plain string, so change a term only with `prefixed`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from enum import Enum, auto
 from typing import Self, cast

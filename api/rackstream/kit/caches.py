@@ -1,7 +1,5 @@
 """Caches that all visitors share, so that each result is read from the nodes only once."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator

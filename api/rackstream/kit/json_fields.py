@@ -1,7 +1,5 @@
 """Types that document the unit of a JSON field whose name already says what it is."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from pydantic import Field

@@ -3,8 +3,6 @@
 Only chain 31337 with test money gets these shortcuts. A fork with a real stablecoin does not.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Final

@@ -4,8 +4,6 @@ Anybody can make Multicall3 call anything, so it must never get an allowance or 
 fails inside a batch does not stop the others. So only events show which calls took effect.
 """
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Iterable, Sequence
 from contextlib import suppress

@@ -4,8 +4,6 @@ Each child runs in its own session, so Ctrl-C reaches only the supervisor. The s
 the children in order. If the supervisor is killed, Linux terminates them. Children log to files.
 """
 
-from __future__ import annotations
-
 import asyncio
 import ctypes
 import http.client

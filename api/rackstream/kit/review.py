@@ -1,7 +1,5 @@
 """Sorts a plan's terms into risks, protections and details, for the person who signs it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 

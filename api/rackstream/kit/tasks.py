@@ -4,8 +4,6 @@ A feature's `tasks.py` subclasses `TaskFinder`, and `host/keeper/finders.py` lis
 simulate their transactions, so they need not duplicate the contracts' rules.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import ClassVar, Final

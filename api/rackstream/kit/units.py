@@ -4,8 +4,6 @@ Values are exact: one that would need rounding is refused. A number needs its un
 be misread, as 0.5 could for a percentage.
 """
 
-from __future__ import annotations
-
 import logging
 import re
 from collections.abc import Callable, Mapping

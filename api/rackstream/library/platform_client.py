@@ -1,7 +1,5 @@
 """Defines the connection that `rackstream.connect` returns. Its base classes have the verbs."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import cached_property
 from typing import TYPE_CHECKING, Self, cast
@@ -38,7 +36,7 @@ class PlatformClient(
 ):
     """A connection to one platform. Threads can share it: their calls run one after another."""
 
-    def __init__(self, runner: Runner, web3: Web3 | None = None) -> None:
+    def __init__(self, runner: Runner, web3: "Web3 | None" = None) -> None:
         self._runner = runner
         self._web3 = web3
 
@@ -67,7 +65,7 @@ class PlatformClient(
         return self._runner.fetch(read)
 
     @cached_property
-    def web3(self) -> Web3:
+    def web3(self) -> "Web3":
         """The `Web3` that was given to `connect`, or a new one for the connection's first node."""
         from rackstream.library.bridges.named_reverts import NamingWeb3
         from rackstream.library.bridges.web3_provider import provider_for
@@ -77,7 +75,7 @@ class PlatformClient(
     @values.keywords()
     def contract(
         self, name: str, cluster: ClusterName | None = None, *, address: str | None = None
-    ) -> Contract:
+    ) -> "Contract":
         """Return a web3 contract object, by the contract's Solidity name, with its deployed ABI.
 
         "ClusterShare" and "Vehicle" need `cluster`. A cluster's other contracts need `address`.

@@ -15,8 +15,6 @@ The subcommands are:
 - `worker` and `relay` run `oracle/server/worker.py` and `oracle/server/relay.py`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import sys

@@ -4,8 +4,6 @@
 variables, but without the time limits for slow clients. Run one worker only.
 """
 
-from __future__ import annotations
-
 import asyncio
 import signal
 from collections.abc import AsyncIterator, Mapping

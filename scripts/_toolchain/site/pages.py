@@ -1,7 +1,5 @@
 """MkDocs hooks. The site is the README, and every file that its links lead to."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Makes conversations of recorded request sizes, and holds them with a gateway or a router."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The benchmark's processes: model servers, vLLM's router, and gateways of two versions."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from functools import partial

@@ -6,8 +6,6 @@ input and for its output, unless it sets `ignore_eos`. `POST /reset` returns the
 the cache.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import sys

@@ -1,7 +1,5 @@
 """Synthetix's staking accumulator, restated as a token."""
 
-from __future__ import annotations
-
 from tests.bench.gas.chain import Sent
 from tests.bench.gas.cluster import Cluster, Ground, System
 from tests.bench.gas.openzeppelin import OURS, own_contract

@@ -1,7 +1,5 @@
 """One Anvil, driven by plain JSON-RPC: any account sends, every transaction has its second."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Any
 

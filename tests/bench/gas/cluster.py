@@ -1,7 +1,5 @@
 """What is asked of every system: one cluster's shares, and the income they earn."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from dataclasses import dataclass
 from typing import ClassVar

@@ -1,7 +1,5 @@
 """All systems on one Anvil, measured by the same steps."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from ape.api import AccountAPI

@@ -1,7 +1,5 @@
 """Contracts compiled by the compiler that their authors pinned; results are kept by content."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

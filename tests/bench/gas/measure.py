@@ -1,7 +1,5 @@
 """The operations one by one, and the work of a day."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from tests.bench.gas.chain import Sent, account, total

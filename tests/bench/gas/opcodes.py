@@ -1,7 +1,5 @@
 """On what a transaction's gas was spent, by kind of instruction, from the steps that it took."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, fields
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The floor: OpenZeppelin's ERC-20 with votes."""
 
-from __future__ import annotations
-
 import tomllib
 
 from tests.bench.gas.cluster import Ground, System

@@ -1,7 +1,5 @@
 """The peers' packages, installed into `.toolchain/` when they are missing."""
 
-from __future__ import annotations
-
 import hashlib
 import shutil
 import subprocess

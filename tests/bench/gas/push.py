@@ -1,7 +1,5 @@
 """Income of tokens that pay none: pushed to each holder, as their issuers do it."""
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 from tests.bench.gas.chain import Sent

@@ -1,7 +1,5 @@
 """Ours: a ClusterShare as the deployment makes it, funded by an account, not the Waterfall."""
 
-from __future__ import annotations
-
 from ape.api import AccountAPI
 
 from tests.bench.gas.chain import Sent

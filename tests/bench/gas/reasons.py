@@ -1,7 +1,5 @@
 """Why a peer is cheaper in an operation, where one is."""
 
-from __future__ import annotations
-
 _LESS = {
     "openzeppelin": "It asks nobody who may hold and pays no income",
     "accumulator": "It asks nobody who may hold and has no votes",

@@ -1,7 +1,5 @@
 """The results as tables: for the terminal, for `gas.json` and for a README."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import fields
 

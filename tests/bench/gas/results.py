@@ -1,7 +1,5 @@
 """What was measured of all systems, as numbers and as aims that are met or not."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """Sablier Flow: a stream for each holder, beside a token that says who holds how much."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -3,8 +3,6 @@
 Orders have no zone, conduit or fee, and compact signatures: the cheapest way to use it.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 from enum import IntEnum

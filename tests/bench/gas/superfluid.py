@@ -1,7 +1,5 @@
 """Superfluid pools: shares are a pool's units, income is a wrapped stablecoin."""
 
-from __future__ import annotations
-
 from typing import Any, ClassVar
 
 from eth_utils.address import to_checksum_address

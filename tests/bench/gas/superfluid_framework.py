@@ -1,7 +1,5 @@
 """Superfluid's contracts from the bytecode in its package, by its own deployer for local chains."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 from functools import cached_property

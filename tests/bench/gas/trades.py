@@ -1,7 +1,5 @@
 """The same sale of the same shares through ShareMarket and through Seaport."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from fractions import Fraction

@@ -1,7 +1,5 @@
 """T-REX, as its factory deploys it: verified holders, modular compliance, proxies."""
 
-from __future__ import annotations
-
 import json
 
 from eth_account import Account

@@ -5,8 +5,6 @@ It is installed into an environment of its own below `out/bench/`. The settings 
 instance, only errors in the log. It has no database, key, cache or callback, which add work.
 """
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Final

@@ -12,8 +12,6 @@ costs its sender the same at every server. Sockets are read without an HTTP libr
 reason: the machine's time is for those who are measured.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

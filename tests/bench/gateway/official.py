@@ -8,8 +8,6 @@ same model's server as the gateway. Its facilitator looks at each payment and se
 transaction of its own, which is waited for. Each is a process.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import sys

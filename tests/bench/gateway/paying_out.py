@@ -1,7 +1,5 @@
 """From an answer's last byte until its payment is at the Waterfall, for anybody to distribute."""
 
-from __future__ import annotations
-
 import random
 import time
 from dataclasses import dataclass

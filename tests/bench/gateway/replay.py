@@ -2,8 +2,6 @@
 billed for it and what the chain has collected are one amount.
 """
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from collections.abc import Mapping, Sequence

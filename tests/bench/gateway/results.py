@@ -1,7 +1,5 @@
 """What was measured, as tables, as aims and as `gateway.json`."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Sequence
 from dataclasses import asdict, dataclass

@@ -2,8 +2,6 @@
 before one language model's server and one chain.
 """
 
-from __future__ import annotations
-
 import json
 import secrets
 import subprocess

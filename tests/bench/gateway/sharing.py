@@ -1,7 +1,5 @@
 """The CPU time of two processes that serve one account, beside that of one alone."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
 from dataclasses import dataclass

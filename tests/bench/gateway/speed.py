@@ -1,7 +1,5 @@
 """Throughput and latency of the same requests at several servers, in turn."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import islice

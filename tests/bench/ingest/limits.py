@@ -3,8 +3,6 @@
 Run as a module, it is a web server that only reads requests.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """An hour of a site, from its signed batches to the report on chain."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import statistics

@@ -5,8 +5,6 @@ as blocks. Signing those too would take ten times as long as the benchmark, so m
 roots and signatures of the right size. The close does not verify them again.
 """
 
-from __future__ import annotations
-
 import gc
 import multiprocessing
 import random

@@ -1,7 +1,5 @@
 """The CPU time and memory of processes with all their children."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress

@@ -4,8 +4,6 @@ Its HTTP client is not the agents' own: httpx goes through its whole pool for ev
 for a hundred agents in one process would cost more than all that the reporters do.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """From the end of an epoch to its report on chain, an epoch after another."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import time

@@ -1,7 +1,5 @@
 """What was measured, as tables, as aims and as `oracle.json`."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from dataclasses import asdict, dataclass

@@ -1,7 +1,5 @@
 """A hundred live clusters with an agent each, as reporters see them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property

@@ -4,8 +4,6 @@ Usage: `python -m tests.bench.readings.history FOLDER URL`. Run it with the olde
 releases, so that both know its contracts. It may import only the package's public names.
 """
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

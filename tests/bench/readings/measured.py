@@ -1,7 +1,5 @@
 """The measured calls. Each function runs in a process of its own, and writes `RESULT`."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

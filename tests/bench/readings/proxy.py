@@ -1,7 +1,5 @@
 """A proxy that records the JSON-RPC requests to a node."""
 
-from __future__ import annotations
-
 import json
 import threading
 from contextlib import closing

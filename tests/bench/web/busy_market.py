@@ -4,8 +4,6 @@ The clusters, one offer of each kind in the first 20, and one loan are on the ch
 client copies their events, with other ids and borrowers.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any, Final
 

@@ -6,8 +6,6 @@ The first block registers the clusters, the next ones issue one cluster's shares
 block has events of one share: mostly transfers, two claims, a funding and a distribution.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Iterator

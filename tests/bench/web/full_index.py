@@ -5,8 +5,6 @@ full size. A million transfers and a million claims change the accounts. Rows ar
 order of time, so those of one cluster or account are as far apart as in a real index.
 """
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from hashlib import sha256

@@ -3,8 +3,6 @@
 python -m tests.bench.web.server PORT NODE DATABASE DEPLOYMENTS [CACHE_SECONDS]
 """
 
-from __future__ import annotations
-
 import gc
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Measures pages in Chromium."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from statistics import median
 from typing import Any, Final, NamedTuple

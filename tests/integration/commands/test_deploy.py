@@ -1,7 +1,5 @@
 """`rackstream platform deploy` without ape, on nodes that behave like those of public chains."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import json

@@ -3,8 +3,6 @@
 One operator is its own platform. A second one joins it.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Where there are neither sources nor a compiler, contracts come from the newest release file."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

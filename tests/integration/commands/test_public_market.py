@@ -1,7 +1,5 @@
 """The market on a chain that is not local, deployed by an installed package."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import subprocess

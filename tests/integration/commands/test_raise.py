@@ -3,8 +3,6 @@
 Ape takes seconds to start, so one process runs all commands.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Shops for this folder's tests; each test has its own customers."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """`rackstream gateway check` on a real deployment, with one problem at a time."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import threading

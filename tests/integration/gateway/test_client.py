@@ -1,7 +1,5 @@
 """OpenAI's client with the paying transports, against the real gateway."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A payer with two session keys that the event VouchersCollected cannot distinguish."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import cached_property

@@ -1,7 +1,5 @@
 """docs/inference.md: its examples are answered, and paid."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.gateway.examples import (

@@ -1,7 +1,5 @@
 """Processes that are killed under load: no charge is lost, and none is collected twice."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

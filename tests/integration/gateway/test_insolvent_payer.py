@@ -1,7 +1,5 @@
 """A payer whose balance disappears during a request: rejections, losses, and their reports."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import Iterator

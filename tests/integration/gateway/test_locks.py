@@ -1,7 +1,5 @@
 """A gateway that gives little credit and requires locks, which no other gateway can collect."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 

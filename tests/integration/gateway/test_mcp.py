@@ -1,7 +1,5 @@
 """`rackstream mcp` as an assistant starts it, with the official SDK's client and a real gateway."""
 
-from __future__ import annotations
-
 import os
 import re
 import sys

@@ -1,7 +1,5 @@
 """A gateway on a chain where gas costs money: it does not spend more on gas than it collects."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import httpx

@@ -1,7 +1,5 @@
 """What users of the official clients see, and what they are charged. No client is changed."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The gateway's responses match its OpenAPI document, for generated requests."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

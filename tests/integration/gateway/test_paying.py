@@ -1,7 +1,5 @@
 """Requests that are paid, served, charged and collected: by voucher and by API key."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from typing import Any

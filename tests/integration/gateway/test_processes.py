@@ -1,7 +1,5 @@
 """Two processes serve one account, and are killed in turn: each charge is collected once."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 import secrets

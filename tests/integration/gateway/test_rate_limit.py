@@ -1,7 +1,5 @@
 """A client with too many rejected requests is rate-limited; other clients are not."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 

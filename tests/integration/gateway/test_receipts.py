@@ -1,7 +1,5 @@
 """Customers list their own receipts, and anybody can check the root that they are under."""
 
-from __future__ import annotations
-
 import json
 import os
 import sys

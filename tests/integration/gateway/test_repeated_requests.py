@@ -1,7 +1,5 @@
 """Requests that come again with their idempotency key: answered alike, charged once."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 

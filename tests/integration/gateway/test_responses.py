@@ -1,7 +1,5 @@
 """`/v1/responses` with OpenAI's client, against the real gateway."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Royalties of a model's owner, from the operator's quote to the chain."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Two gateways with the same payer: each collects its own charges, together at most the balance."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import httpx

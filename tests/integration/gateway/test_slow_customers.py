@@ -2,8 +2,6 @@
 served.
 """
 
-from __future__ import annotations
-
 import http.client
 import json
 import socket

@@ -1,7 +1,5 @@
 """The income statement of a holder, read from a chain on which income was streamed and claimed."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import AsyncIterator, Iterator
 from typing import Any

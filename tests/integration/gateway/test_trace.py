@@ -1,7 +1,5 @@
 """Traces a request that was really served and paid to its last shareholder."""
 
-from __future__ import annotations
-
 import asyncio
 from fractions import Fraction
 

@@ -1,7 +1,5 @@
 """Faulty model servers: false usage, hangs, interruptions; the customer's answer and charge."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import closing

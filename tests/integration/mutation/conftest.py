@@ -1,7 +1,5 @@
 """The mutants of a small contract."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 

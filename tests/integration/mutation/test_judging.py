@@ -1,7 +1,5 @@
 """Judging with tests that are shell commands."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from dataclasses import replace

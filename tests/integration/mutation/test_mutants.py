@@ -1,7 +1,5 @@
 """What the operators of mutation make of a small contract."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Mutants of a small Python package, judged by its real tests under coverage."""
 
-from __future__ import annotations
-
 import py_compile
 import subprocess
 import sys

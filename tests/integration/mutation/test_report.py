@@ -1,7 +1,5 @@
 """The figures of a trial."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from fractions import Fraction

@@ -1,7 +1,5 @@
 """Which mutants are tried."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

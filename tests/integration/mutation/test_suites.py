@@ -1,7 +1,5 @@
 """Which tests judge a source, and how their ends are read."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.mutation.suites import DOES_NOT_COMPILE, Stage, Suites

@@ -1,7 +1,5 @@
 """The survivors against their explanations."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.mutation.judging import Verdict

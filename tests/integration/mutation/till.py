@@ -1,7 +1,5 @@
 """A small contract with a place for every operator of mutation."""
 
-from __future__ import annotations
-
 TILL = """// SPDX-License-Identifier: MIT
 pragma solidity 0.8.37;
 

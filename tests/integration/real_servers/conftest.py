@@ -1,7 +1,5 @@
 """Real llama.cpp and Ollama behind one gateway. `.ci/install-model-servers` installs them."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """The same requests go to llama.cpp directly and through the gateway."""
 
-from __future__ import annotations
-
 from random import Random
 from unittest.mock import patch
 

@@ -1,7 +1,5 @@
 """Each receipt is compared with the count of the real server."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import json

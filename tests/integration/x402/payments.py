@@ -1,7 +1,5 @@
 """Helpers that sign, settle and cancel x402 payments."""
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 

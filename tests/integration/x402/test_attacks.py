@@ -1,7 +1,5 @@
 """Submitting, copying or imitating somebody else's payment gains nothing and changes nothing."""
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

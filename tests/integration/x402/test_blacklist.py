@@ -1,7 +1,5 @@
 """A stablecoin that blacklists a payer or a payment address: only their payments fail."""
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 from collections.abc import Iterator

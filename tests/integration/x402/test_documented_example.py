@@ -1,7 +1,5 @@
 """docs/inference.md: its example for x402 is answered, and paid."""
 
-from __future__ import annotations
-
 import asyncio
 
 from tests.support.gateway.examples import BY_X402, run_example

@@ -1,7 +1,5 @@
 """Payments of the scheme `exact` on a real chain, with failures at every step."""
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 from dataclasses import replace

@@ -2,8 +2,6 @@
 once from the gateway's own balance.
 """
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The gateway as a process, paid by the official clients: one payment per request."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import secrets

@@ -1,7 +1,5 @@
 """A gateway on a chain where USDC does not take the settler's signatures yet."""
 
-from __future__ import annotations
-
 import httpx
 
 from rackstream.domain.payments.x402 import PAYMENT_REQUIRED_HEADER, PaymentRequired

@@ -1,7 +1,5 @@
 """A real gateway whose customer's payment was settled externally, killed before it refunds."""
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 from collections.abc import Iterator

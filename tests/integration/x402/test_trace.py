@@ -1,7 +1,5 @@
 """Traces an x402 payment to a real gateway from its authorisation to the last shareholder."""
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Connects ape to a node, and asks ape's node with the product's client."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor

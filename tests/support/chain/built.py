@@ -4,8 +4,6 @@ If the sources equal the newest release, its contracts come from the release fil
 only creates the code of the mocks, and the ABIs of the rest. Otherwise ape compiles everything.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

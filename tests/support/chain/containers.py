@@ -1,7 +1,5 @@
 """The contracts of releases as ape's containers."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import cache
 from typing import Any

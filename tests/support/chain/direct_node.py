@@ -4,8 +4,6 @@ Ape requests nonce, balance and receipt for every transaction, signs it, and ver
 signature. Anvil has the test accounts' keys and returns the receipt immediately.
 """
 
-from __future__ import annotations
-
 import asyncio
 import atexit
 from collections import defaultdict

@@ -5,8 +5,6 @@ other nodes and the tests' own snapshots are combined. Here, a state that cannot
 error.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final

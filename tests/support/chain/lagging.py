@@ -1,7 +1,5 @@
 """Relays that make a node look like a provider whose nodes lag or forget."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import math

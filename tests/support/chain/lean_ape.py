@@ -4,8 +4,6 @@ Ape supports any network and assumes nothing. In tests, a local node mines known
 transactions immediately at a known price. Separate processes (scripts, the demo) use ape unchanged.
 """
 
-from __future__ import annotations
-
 from functools import cache
 from pathlib import Path
 from typing import Final

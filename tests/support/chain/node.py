@@ -4,8 +4,6 @@ It uses plain JSON-RPC over one connection to a copy of ape's chain without trac
 which is ten times as fast. A model beside it knows all timestamps without requests.
 """
 
-from __future__ import annotations
-
 import subprocess
 import time
 from collections.abc import Iterator

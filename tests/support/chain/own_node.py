@@ -1,7 +1,5 @@
 """A node for a single test, which can start, kill and pause it."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """An RPC provider that answers as real ones do: limits of ranges and requests, deleted events."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """JSON-RPC to an Anvil over a plain socket. HTTP libraries take longer than Anvil's answer."""
 
-from __future__ import annotations
-
 import json
 import re
 import select

@@ -1,7 +1,5 @@
 """Signatures in the formats that contracts accept."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from ape import chain

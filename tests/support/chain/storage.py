@@ -1,7 +1,5 @@
 """Finds words in a contract's storage by their content, independent of the compiler's layout."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from ape import chain

@@ -4,8 +4,6 @@ Ape decodes only the errors of the contract that was called. For an error from a
 it, `reverts` accepts any revert. It also skips arguments that the error does not have.
 """
 
-from __future__ import annotations
-
 from ape import chain
 from ape.exceptions import ContractLogicError, CustomError
 from ape.pytest.contextmanagers import RevertsContextManager

@@ -1,7 +1,5 @@
 """Looks up the commands of `rackstream` without running them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 import click

@@ -1,7 +1,5 @@
 """Stops a command between two of its transactions."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any

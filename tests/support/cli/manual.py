@@ -5,8 +5,6 @@ to save. In a `console` or `pycon` block, the lines below a prompt must appear i
 any numbers. "…" stands for text that is left out.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

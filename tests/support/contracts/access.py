@@ -4,8 +4,6 @@ Calls are simulated, not sent, so the whole matrix of functions and callers take
 are zero unless stated otherwise: an admitted caller gets another error, or none.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from ape import chain

@@ -1,7 +1,5 @@
 """A cluster whose shares are offered and that can borrow, with all the deployed contracts."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 

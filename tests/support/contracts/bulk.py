@@ -1,7 +1,5 @@
 """Creates hundreds of clusters, for tests that need their figures but not their shares."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ape import chain

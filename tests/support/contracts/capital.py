@@ -1,7 +1,5 @@
 """Shares with the real HolderDesk and CapitalProceeds, and retired clusters."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from fractions import Fraction
 

@@ -1,7 +1,5 @@
 """Holding rules in tests: limits, rejections, and shares reduced to their balances."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import IntEnum
 from typing import Any

@@ -1,7 +1,5 @@
 """Disputes in contract tests: reporters with bonds, clusters with pending figures, a challenger."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property

@@ -1,7 +1,5 @@
 """Orders on shares: takers, recovered wallets, and a cluster with both offices."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass

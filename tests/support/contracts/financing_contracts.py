@@ -1,7 +1,5 @@
 """Deploys a cluster's Vehicle, governor and facilities with ape."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Authorisations that owners sign for the HolderDesk, and clusters whose shareholders use it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

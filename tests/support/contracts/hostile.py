@@ -1,7 +1,5 @@
 """Stablecoins that start to misbehave."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Shares that a test funds itself, and the expected income."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from fractions import Fraction
 

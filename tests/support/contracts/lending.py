@@ -1,7 +1,5 @@
 """A Live cluster with facilities that a test opens and lends to."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any

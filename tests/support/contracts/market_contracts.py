@@ -1,8 +1,6 @@
 """The market's contracts on a cluster of 64 GPUs. Offers and statements are built from the
 interfaces' descriptions, without the package's own encoders."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import NamedTuple

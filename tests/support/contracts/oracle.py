@@ -5,8 +5,6 @@ OpenZeppelin's standard tree, figures from the table in `ClusterFigures`. An err
 is therefore not repeated here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property

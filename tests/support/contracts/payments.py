@@ -1,7 +1,5 @@
 """Signed messages of payers and their keys for InferencePayments, and packed batches."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from enum import IntEnum

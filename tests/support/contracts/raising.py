@@ -1,7 +1,5 @@
 """A cluster whose shares are offered: Vehicle, terms, subscriptions, allotment, going live."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Any

@@ -1,7 +1,5 @@
 """Types of the registry's interface."""
 
-from __future__ import annotations
-
 from enum import IntEnum
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Operators of reporters in the ReporterRegistry, with their keys."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from ape import chain

@@ -1,7 +1,5 @@
 """A Live cluster whose income a test sends, reports and distributes, with simple figures."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

@@ -4,8 +4,6 @@ Every transaction is sent by the account with the required role, through the con
 functions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any

@@ -1,7 +1,5 @@
 """The deployed contracts as ape's instances."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final, NoReturn

@@ -1,7 +1,5 @@
 """Messages that an owner of USDC signs: EIP-2612 permits and EIP-3009 authorisations."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from ape import chain

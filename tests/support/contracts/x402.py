@@ -1,7 +1,5 @@
 """Payments of the x402 scheme `exact`, as payers sign and a gateway packs them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any

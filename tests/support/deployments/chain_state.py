@@ -1,7 +1,5 @@
 """Creates the chain state for tests with reporters, with the real deployment code."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 

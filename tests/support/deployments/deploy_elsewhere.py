@@ -3,8 +3,6 @@
 Run in a folder that is not a checkout: see tests/integration/commands/test_outside_checkout.py.
 """
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

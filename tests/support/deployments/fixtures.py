@@ -1,7 +1,5 @@
 """A recorded deployment, fresh for each test file, and a gateway with a customer."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any

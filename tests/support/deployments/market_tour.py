@@ -4,8 +4,6 @@ As a program, it first deploys to the anvil whose URL is the only argument, whic
 chain id of Base Sepolia. The record is written to the working folder.
 """
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

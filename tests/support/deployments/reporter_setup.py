@@ -1,7 +1,5 @@
 """Registers a local chain's first reporters, with development keys."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from ape import accounts

@@ -1,7 +1,5 @@
 """One recorded deployment for all test files in a row that need it."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterator
 from contextlib import ExitStack

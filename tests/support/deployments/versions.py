@@ -1,7 +1,5 @@
 """Simulates installed versions of Rackstream, each with its contract releases."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """Audits of ape's chain."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Disputes without reporter processes: the test signs the reports and builds the answers."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace

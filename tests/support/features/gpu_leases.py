@@ -1,7 +1,5 @@
 """Leases, keys and reporters' answers for tests without services."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any

@@ -1,7 +1,5 @@
 """A sponsor's file, as docs/raise.md describes it, with addresses of ape's test accounts."""
 
-from __future__ import annotations
-
 SPONSORS_FILE = """
 name = "Raised"
 symbol = "RAISED"

@@ -1,7 +1,5 @@
 """The Python examples of docs/inference.md, run as a reader runs them."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

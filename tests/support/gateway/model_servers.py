@@ -11,8 +11,6 @@
 `ModelServer` serves one of them over HTTP; `Dialect.whole` and `Dialect.events` need no server.
 """  # noqa: E501
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

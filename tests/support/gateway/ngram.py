@@ -1,7 +1,5 @@
 """`rackstream ngram` as a process, on its own port."""
 
-from __future__ import annotations
-
 import os
 import sys
 from pathlib import Path

@@ -3,8 +3,6 @@
 The last word of the prompt selects the behaviour: see `OddUpstream.answer`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import threading

@@ -1,7 +1,5 @@
 """Receipts and collections of a gateway that the test itself plays."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from fractions import Fraction

@@ -4,8 +4,6 @@ A `GatewaySetup` has a chain that starts from a saved state, a language model, a
 own database, and customers with a balance in InferencePayments and session keys for the gateway.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

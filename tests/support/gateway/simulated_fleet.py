@@ -1,7 +1,5 @@
 """The gateway's routing, queue and health checks on a simulated clock, with simulated servers."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import selectors

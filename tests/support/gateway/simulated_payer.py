@@ -1,7 +1,5 @@
 """A payer who buys from a simulated gateway, with the real client, payments and ledger."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from dataclasses import asdict

@@ -1,7 +1,5 @@
 """Sample sales without any failure: two requests paid by voucher, one by x402."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from typing import cast
 

@@ -3,8 +3,6 @@ code at the address of its USDC. A live cluster and the gateway's components for
 are set up on it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """Runs a gateway process on a `Market`, with customers that pay by x402."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import time

@@ -1,7 +1,5 @@
 """Payments of x402 that the test settles on chain as a gateway, and their receipts."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Any

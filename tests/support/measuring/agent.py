@@ -1,7 +1,5 @@
 """The agent as a process, `rackstream agent`, replaying a trace."""
 
-from __future__ import annotations
-
 import os
 import resource
 import signal

@@ -1,7 +1,5 @@
 """Leases on the chain of a `ReporterNetwork`, rented and placed by plain transactions."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable
 from dataclasses import dataclass, replace

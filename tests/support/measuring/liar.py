@@ -10,8 +10,6 @@ It is the real reporter with patched methods. `RACKSTREAM_LIE` selects the attac
 - `out-of-turn`: does that in every round of the last finished epoch, even if it is not its turn.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from dataclasses import replace

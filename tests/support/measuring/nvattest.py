@@ -1,7 +1,5 @@
 """A simulated `nvattest collect-evidence`: `nvattest.py FAMILY PDI… --nonce HEX`."""
 
-from __future__ import annotations
-
 import json
 import sys
 

@@ -1,8 +1,6 @@
 """A reporter that knows only versions 1 and 2 of the rules, as a process:
 `python -m tests.support.measuring.previous_release`."""
 
-from __future__ import annotations
-
 import sys
 
 from rackstream.domain.telemetry.rules import RULES

@@ -1,7 +1,5 @@
 """Proofs of simulated chips, as agents sign them."""
 
-from __future__ import annotations
-
 import sys
 from dataclasses import replace
 from pathlib import Path

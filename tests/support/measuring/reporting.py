@@ -5,8 +5,6 @@ reporters. Each test module runs a `ReporterNetwork` on a copy of it: the chain 
 which tests can control.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import secrets

@@ -4,8 +4,6 @@ The count shares only the documented rules with the project: for every second of
 determines whether a sample covers it. Times are whole seconds from the trace's first sample.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass

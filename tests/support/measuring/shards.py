@@ -1,7 +1,5 @@
 """A small cluster's signed batches, for tests of shards that need no chain."""
 
-from __future__ import annotations
-
 from rackstream.domain.signing.codec import address_bytes
 from rackstream.domain.signing.eip712 import agent_domain
 from rackstream.domain.telemetry.gpu_set import GpuRecord, GpuSet

@@ -4,8 +4,6 @@ As a program, this is `rackstream` with short pauses, and with the test chain tr
 With `ape …` it is ape instead, and with `python CODE` a program that uses the library.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import shlex

@@ -1,7 +1,5 @@
 """A hosted provider in front of a node: HTTPS with a private CA, an access key, limits and lag."""
 
-from __future__ import annotations
-
 import datetime
 import ipaddress
 import json

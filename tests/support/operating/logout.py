@@ -1,7 +1,5 @@
 """What systemd's RemoveIPC does at a user's last logout, but only to one test's processes."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

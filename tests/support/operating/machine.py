@@ -1,7 +1,5 @@
 """A machine that is set up and run by the commands of docs/live.md."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

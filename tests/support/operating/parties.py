@@ -1,7 +1,5 @@
 """The parties of a platform, each with its own home, folder and Caddy, on one machine's chain."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

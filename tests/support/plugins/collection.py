@@ -1,7 +1,5 @@
 """A pytest plugin that makes collection cheaper. Each worker collects all tests."""
 
-from __future__ import annotations
-
 import fcntl
 import gc
 from collections.abc import Generator

@@ -1,7 +1,5 @@
 """A pytest plugin that runs forge beside the Python tests, and ends with one count for both."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

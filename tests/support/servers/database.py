@@ -1,7 +1,5 @@
 """A real PostgreSQL server for tests, with empty tables for each test."""
 
-from __future__ import annotations
-
 import secrets
 import shutil
 from collections.abc import AsyncIterator, Iterator

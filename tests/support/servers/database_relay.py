@@ -1,7 +1,5 @@
 """A TCP relay on loopback whose connections can go silent, as behind a failed proxy."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 

@@ -4,8 +4,6 @@ The imports take two seconds, and the tests start hundreds of services. Each is 
 its own, with its own environment, log, signals and exit status. Only Linux forks.
 """
 
-from __future__ import annotations
-
 import io
 import multiprocessing
 import os

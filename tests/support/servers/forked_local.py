@@ -3,8 +3,6 @@
 This applies only in the tests' own process. Examples, notebooks and commands start both normally.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

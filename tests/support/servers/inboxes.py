@@ -1,7 +1,5 @@
 """A webhook and an SMTP server on loopback, which keep what they receive."""
 
-from __future__ import annotations
-
 import email
 import email.policy
 import json

@@ -4,8 +4,6 @@ All clients share one session of the server. A client has it from the first mess
 until the server reports that the transaction is over.
 """
 
-from __future__ import annotations
-
 import asyncio
 import struct
 from contextlib import suppress

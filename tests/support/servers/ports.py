@@ -4,8 +4,6 @@ They lie below the range for outgoing connections, and each process has a block 
 nothing takes a port before its server starts, or while it is down.
 """
 
-from __future__ import annotations
-
 import atexit
 import socket
 from functools import cache

@@ -5,8 +5,6 @@ bodies with a Content-Length. The relay's `behaviour` decides what happens to a 
 changed at any time.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import Awaitable, Callable

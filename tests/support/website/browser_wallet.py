@@ -1,7 +1,5 @@
 """A browser wallet for tests, which signs with the accounts of the local node."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """A service's OpenAPI document, for schemathesis."""
 
-from __future__ import annotations
-
 import schemathesis
 from schemathesis.specs.openapi.schemas import OpenApiSchema
 

@@ -1,7 +1,5 @@
 """Requests the web application without a socket, and reads figures from its pages."""
 
-from __future__ import annotations
-
 import html
 import json
 import re

@@ -1,7 +1,5 @@
 """What an operator's hook is told, also when it fails or the process restarts."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from typing import NamedTuple

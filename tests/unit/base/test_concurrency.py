@@ -1,7 +1,5 @@
 """Concurrent calls return results and errors deterministically."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

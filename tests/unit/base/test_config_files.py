@@ -1,5 +1,3 @@
-from __future__ import annotations
-
 import pytest
 
 from rackstream.base.files.config import check_keys, read_table

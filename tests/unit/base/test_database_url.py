@@ -1,7 +1,5 @@
 """URLs of databases as hosting providers print them."""
 
-from __future__ import annotations
-
 import pytest
 from sqlalchemy import make_url
 from sqlalchemy.dialects.postgresql.psycopg import PGDialect_psycopg

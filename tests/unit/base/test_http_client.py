@@ -1,7 +1,5 @@
 """The gateway's HTTP client, with a server that sends given bytes."""
 
-from __future__ import annotations
-
 import asyncio
 import datetime
 import re

@@ -1,7 +1,5 @@
 """The size limit of responses, for each HTTP client, against a real server."""
 
-from __future__ import annotations
-
 import asyncio
 import gzip
 import threading

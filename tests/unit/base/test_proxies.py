@@ -1,7 +1,5 @@
 """All connections use the environment's proxy, except those to this machine."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import select

@@ -1,7 +1,5 @@
 """Starts a separate node for tests that stop or restart it."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """Encoding and decoding with the ABIs of the newest release."""
 
-from __future__ import annotations
-
 import random
 import re
 

@@ -1,7 +1,5 @@
 """`BatchingClient`: simultaneous calls are one request, and each caller gets its own result."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Iterator, Sequence
 from dataclasses import replace

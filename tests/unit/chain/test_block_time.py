@@ -1,7 +1,5 @@
 """Durations on chains with fast, slow and irregular blocks."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """The client with a node that responds, reverts, hangs, stops or is replaced."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import time

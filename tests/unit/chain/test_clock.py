@@ -1,7 +1,5 @@
 """ChainClock returns the newest block's time, and stands still while the node is down."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing
 from types import SimpleNamespace

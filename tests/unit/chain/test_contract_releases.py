@@ -1,7 +1,5 @@
 """Contract releases: finished files never change."""
 
-from __future__ import annotations
-
 import hashlib
 import shutil
 from collections.abc import Iterator

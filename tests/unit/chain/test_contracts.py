@@ -1,7 +1,5 @@
 """The contract wrappers return the same values as ape, on deployed contracts."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from dataclasses import astuple
 from types import SimpleNamespace

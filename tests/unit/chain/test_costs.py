@@ -1,7 +1,5 @@
 """What transactions cost on chains that also charge for data on L1."""
 
-from __future__ import annotations
-
 import pytest
 
 from rackstream.chain.client import ChainClient

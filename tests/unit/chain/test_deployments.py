@@ -1,7 +1,5 @@
 """Deployment records are written atomically and validated."""
 
-from __future__ import annotations
-
 import json
 import os
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Failover between several nodes, some of them down, behind or on another chain."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Iterator
 

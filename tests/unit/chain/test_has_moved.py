@@ -1,7 +1,5 @@
 """`Stablecoin.has_moved`: whether an EIP-3009 authorisation executed its transfer."""
 
-from __future__ import annotations
-
 import pytest
 
 from rackstream.chain.client import ChainClient

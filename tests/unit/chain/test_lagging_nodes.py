@@ -1,7 +1,5 @@
 """Receipts that come before their block, and reads behind a load balancer whose nodes lag."""
 
-from __future__ import annotations
-
 import itertools
 import time
 

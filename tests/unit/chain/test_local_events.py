@@ -1,7 +1,5 @@
 """Clients that share a `ChainMemory` read a local chain's events once, and never stale ones."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

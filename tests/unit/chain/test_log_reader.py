@@ -1,7 +1,5 @@
 """Past events from providers that limit ranges and requests, or have deleted old events."""
 
-from __future__ import annotations
-
 import asyncio
 import statistics
 from collections.abc import AsyncIterator, Awaitable, Callable

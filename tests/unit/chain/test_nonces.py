@@ -1,7 +1,5 @@
 """A transaction is found by its nonce, also on a node that keeps little state."""
 
-from __future__ import annotations
-
 import pytest
 
 from rackstream.domain.types import LOCAL_CHAIN_ID

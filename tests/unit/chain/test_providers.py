@@ -1,7 +1,5 @@
 """What the client does about a provider's rate limit, a stuck node and omitted events."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import time

@@ -1,7 +1,5 @@
 """Transactions compared with eth_account, and validation of remote signatures."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """investor_verbs.py: what investors are shown."""
 
-from __future__ import annotations
-
 import io
 import json
 import re

@@ -1,7 +1,5 @@
 """Commands that read past events do not believe a node that has deleted them."""
 
-from __future__ import annotations
-
 import pytest
 
 from rackstream.chain.deployments import ContractRecord, Deployment

@@ -3,8 +3,6 @@ promised amounts like a gateway, accepts only correctly signed vouchers, and can
 cheat.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import threading

@@ -1,7 +1,5 @@
 """The client that needs only a URL and an API key, against a test double of a gateway."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Amounts on the command line are validated before any setting is read."""
 
-from __future__ import annotations
-
 import runpy
 import sys
 

@@ -1,7 +1,5 @@
 """`rackstream.client`, the public import surface for customers' programs."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

@@ -1,7 +1,5 @@
 """OpenAI's client with the paying transports, against a test double of a gateway."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """The client refuses a mistyped address before it asks the chain."""
 
-from __future__ import annotations
-
 import pytest
 
 from rackstream.client.voucher_channel import Terms

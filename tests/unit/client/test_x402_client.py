@@ -1,7 +1,5 @@
 """The official x402 client, with a response that offers vouchers besides its own scheme."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import httpx

@@ -1,7 +1,5 @@
 """Typed amounts are parsed exactly, or rejected with a correction."""
 
-from __future__ import annotations
-
 from decimal import Decimal
 
 import pytest

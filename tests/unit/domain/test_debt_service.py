@@ -1,7 +1,5 @@
 """A loan's schedule and covenants, by figures that can be checked by hand."""
 
-from __future__ import annotations
-
 import pytest
 
 from rackstream.domain.revenue.debt_replay import DebtReplay

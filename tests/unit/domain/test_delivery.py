@@ -1,7 +1,5 @@
 """The GPU time that leases lacked."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

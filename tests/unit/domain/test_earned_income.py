@@ -1,7 +1,5 @@
 """A holder's income, compared with the exact model of the stream."""
 
-from __future__ import annotations
-
 from fractions import Fraction
 
 import pytest

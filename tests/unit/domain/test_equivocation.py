@@ -1,7 +1,5 @@
 """Which pairs of signed reports prove an equivocation."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -3,8 +3,6 @@
 The servers are real, on this machine, and answer as providers do that refuse a key.
 """
 
-from __future__ import annotations
-
 import json
 import socket
 import subprocess

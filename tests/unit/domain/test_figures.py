@@ -1,7 +1,5 @@
 """The figures, compared with a simple model that examines every tenth of a second."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from fractions import Fraction
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """formatting.py: rounded down, or exact and read back."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

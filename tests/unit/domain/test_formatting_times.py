@@ -1,7 +1,5 @@
 """formatting.py: moments as users write and read them."""
 
-from __future__ import annotations
-
 import pytest
 
 from rackstream.domain.formatting import parse_utc, utc

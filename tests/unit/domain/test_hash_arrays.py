@@ -1,7 +1,5 @@
 """Hashing in vector registers equals the library's."""
 
-from __future__ import annotations
-
 import numpy as np
 import pytest
 

@@ -1,7 +1,5 @@
 """Merkle trees, compared with a second implementation and OpenZeppelin's example."""
 
-from __future__ import annotations
-
 import numpy as np
 import pytest
 from eth_abi.abi import encode

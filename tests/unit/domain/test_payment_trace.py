@@ -1,7 +1,5 @@
 """The parts of a payment trace add up to the payment, in exact fractions."""
 
-from __future__ import annotations
-
 from fractions import Fraction
 
 import pytest

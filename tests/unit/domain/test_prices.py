@@ -1,7 +1,5 @@
 """Charges compared with exact fractions; signed quotes and receipts."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from fractions import Fraction
 from math import ceil, floor

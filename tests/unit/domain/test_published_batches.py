@@ -1,7 +1,5 @@
 """The published form of batches, and the check of their roots."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from typing import Any

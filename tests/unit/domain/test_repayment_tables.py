@@ -1,7 +1,5 @@
 """The tables of the usual loans."""
 
-from __future__ import annotations
-
 import pytest
 
 from rackstream.domain.revenue import repayment_tables

@@ -1,7 +1,5 @@
 """Hourly revenue audit: related parties, sums, included hours."""
 
-from __future__ import annotations
-
 import pytest
 
 from rackstream.domain.revenue.revenue_audit import (

@@ -1,7 +1,5 @@
 """The rules' version for each epoch, and differences between two reporters."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

@@ -1,7 +1,5 @@
 """The close of a shard equals the plain definitions of the figures and the tree."""
 
-from __future__ import annotations
-
 import random
 from array import array
 

@@ -1,7 +1,5 @@
 """Nothing but a key's type and data gets through."""
 
-from __future__ import annotations
-
 import random
 import re
 from base64 import b64encode

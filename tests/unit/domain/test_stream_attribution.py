@@ -1,7 +1,5 @@
 """Exact attribution of a share's income."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from fractions import Fraction
 

@@ -1,7 +1,5 @@
 """Constants that exist in both Python and Solidity are equal."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """All ways of verifying a batch give the same result."""
 
-from __future__ import annotations
-
 from unittest.mock import patch
 
 from hypothesis import given

@@ -1,7 +1,5 @@
 """Decoding of collected voucher batches from calldata and events."""
 
-from __future__ import annotations
-
 import pytest
 
 from rackstream.domain.errors import Malformed

@@ -1,7 +1,5 @@
 """Vouchers off chain; `tests/unit/contracts/payments/test_packing.py` tests them on chain."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The replayed waterfall against the rational model that also checks the contract."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """Model ids, and the order of works."""
 
-from __future__ import annotations
-
 import pytest
 from eth_abi.abi import encode
 from eth_utils.crypto import keccak

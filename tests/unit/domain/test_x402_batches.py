@@ -1,7 +1,5 @@
 """Decoding of settled x402 batches from events."""
 
-from __future__ import annotations
-
 import pytest
 
 from rackstream.domain.errors import Incoherent, Malformed

@@ -1,7 +1,5 @@
 """The spellings that all configuration files share."""
 
-from __future__ import annotations
-
 import pytest
 
 from rackstream.domain.errors import Malformed

@@ -1,7 +1,5 @@
 """How `simulate` reads its arguments."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

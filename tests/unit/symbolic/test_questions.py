@@ -1,7 +1,5 @@
 """What is asked of halmos, and what counts as an answer."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

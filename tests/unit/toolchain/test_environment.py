@@ -1,7 +1,5 @@
 """Which Python makes the environment."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import tomllib

@@ -1,7 +1,5 @@
 """Slither's findings against their explanations."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

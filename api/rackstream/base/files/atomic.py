@@ -1,7 +1,5 @@
 """Replaces files so that a reader, or a restart after a crash, never sees half of one."""
 
-from __future__ import annotations
-
 import errno
 import os
 import stat

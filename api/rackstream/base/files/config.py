@@ -3,8 +3,6 @@
 Errors name the file and the cause. They never show the file's content, which may be a secret.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

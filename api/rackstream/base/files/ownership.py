@@ -3,8 +3,6 @@
 Root keeps its rights, because it may name files, or use an interpreter, that only it can read.
 """
 
-from __future__ import annotations
-
 import os
 import pwd
 from collections.abc import Iterator

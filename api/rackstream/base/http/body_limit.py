@@ -3,8 +3,6 @@
 `http.limited` applies the limit to httpx, and `http.pool` to its own responses.
 """
 
-from __future__ import annotations
-
 import errno
 import zlib
 from typing import Final

@@ -6,8 +6,6 @@ The limit covers streams, redirects and error pages too. A request can set its o
         response = await http.get(url, extensions=at_most(8_192))
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Iterator
 from contextlib import contextmanager
 from typing import Any, Final

@@ -4,8 +4,6 @@ It uses the proxy that the environment sets. It follows no redirects, and never 
 Every failure is a ConnectionError, whose message contains no part of the URL.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import errno

@@ -1,7 +1,5 @@
 """Makes all connections use the proxies and certificate authorities that the environment names."""
 
-from __future__ import annotations
-
 import os
 import ssl
 from typing import Final

@@ -5,8 +5,6 @@ from a plain `openssl req -x509`. Clients here accept them, as curl does. They s
 chain, the dates and the host name.
 """
 
-from __future__ import annotations
-
 import ssl
 from functools import cache
 

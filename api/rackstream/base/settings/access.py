@@ -1,7 +1,5 @@
 """Defines the settings of `rackstream access`."""
 
-from __future__ import annotations
-
 import shlex
 from pathlib import Path
 from typing import Annotated

@@ -1,7 +1,5 @@
 """Settings of `rackstream agent`."""
 
-from __future__ import annotations
-
 import os
 import shlex
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """Settings of an archive of samples, which a reporter writes and the audit reads."""
 
-from __future__ import annotations
-
 from pydantic import Field, SecretStr
 
 from rackstream.base.settings.common import ServiceEnvironment

@@ -1,7 +1,5 @@
 """Defines the settings of `rackstream audit`."""
 
-from __future__ import annotations
-
 from pydantic import Field
 
 from rackstream.base.settings.archive import ArchiveSettings

@@ -1,7 +1,5 @@
 """Defines the settings that several services share, and the function that loads settings."""
 
-from __future__ import annotations
-
 import re
 from enum import StrEnum
 from pathlib import Path

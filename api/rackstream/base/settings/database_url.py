@@ -1,7 +1,5 @@
 """Converts hosting providers' database URLs to the form that SQLAlchemy reads."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 from urllib.parse import parse_qsl, quote, urlencode, urlsplit

@@ -1,7 +1,5 @@
 """Defines the settings of `rackstream gateway`."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Annotated, Any, Final, Literal, Self
 

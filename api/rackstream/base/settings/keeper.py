@@ -1,7 +1,5 @@
 """Settings of `rackstream keeper`."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from pydantic import Field

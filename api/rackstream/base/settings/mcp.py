@@ -1,7 +1,5 @@
 """Settings of `rackstream mcp`."""
 
-from __future__ import annotations
-
 from pydantic import Field, SecretStr
 
 from rackstream.base.settings.common import ServiceEnvironment, variables

@@ -1,7 +1,5 @@
 """Defines the settings of `rackstream ngram`."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from pydantic import Field

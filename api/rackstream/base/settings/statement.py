@@ -1,7 +1,5 @@
 """Defines the settings of `rackstream statement`."""
 
-from __future__ import annotations
-
 from rackstream.base.settings.common import ChainSettings, variables
 
 

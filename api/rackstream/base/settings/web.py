@@ -1,7 +1,5 @@
 """Defines the settings of `rackstream web`."""
 
-from __future__ import annotations
-
 from typing import Annotated, Any, Self
 
 from pydantic import BeforeValidator, DirectoryPath, Field, FilePath, model_validator

@@ -1,7 +1,5 @@
 """Stores proposed reports, this reporter's signatures, and the reports that reached a quorum."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from sqlalchemy import and_, bindparam, select

@@ -7,8 +7,6 @@ Derived state is never overwritten: each block that changes it adds a row. So un
 reorganisation only deletes rows, and the state at any earlier time can be looked up.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -9,8 +9,6 @@ connection waits for that lock, and so do readers that must see all writes (`Dat
 server ends a silent session, so the lock is not held for ever.
 """
 
-from __future__ import annotations
-
 import asyncio
 import select
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping

@@ -9,8 +9,6 @@ therefore each have their own timeout:
 - The server ends a silent session that holds locks, so that another process can take them.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import select

@@ -1,7 +1,5 @@
 """Manages a service's database: its connections, its migrations and the record of its owner."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import AsyncIterator, Mapping

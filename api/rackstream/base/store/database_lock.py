@@ -16,8 +16,6 @@ The processes of a gateway can hold the database together (`SharedLock`). Each p
 own token and writers' lock. Step 3 happens when one process evicts another (`fence_absent`).
 """
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 import time

@@ -1,7 +1,5 @@
 """Gives direct access to psycopg, bypassing SQLAlchemy, for COPY and for large binary results."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Mapping
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from typing import Any, LiteralString, cast

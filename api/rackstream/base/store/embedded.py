@@ -13,8 +13,6 @@ of the code treats both alike.
   their permissions.
 """
 
-from __future__ import annotations
-
 import fcntl
 import hashlib
 import os

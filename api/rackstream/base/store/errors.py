@@ -1,7 +1,5 @@
 """Defines the errors that are raised when a service cannot use its database."""
 
-from __future__ import annotations
-
 from rackstream.domain.errors import ConfigurationError, StoreUnavailable
 
 

@@ -1,7 +1,5 @@
 """Stores the clusters' GPU manifests."""
 
-from __future__ import annotations
-
 import asyncio
 
 from sqlalchemy import update

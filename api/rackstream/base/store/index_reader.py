@@ -3,8 +3,6 @@
 Each query reads only a few rows per row that it returns, however large the index is.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 One atomic SQL statement writes a whole batch of entries, however many requests they belong to.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final

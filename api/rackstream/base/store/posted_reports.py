@@ -1,7 +1,5 @@
 """Caches the oracle's on-chain reports in a reporter's database."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Finds and runs PostgreSQL's programs: those of this machine, or else those in a Python wheel."""
 
-from __future__ import annotations
-
 import os
 import pwd
 import re

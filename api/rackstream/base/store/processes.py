@@ -1,7 +1,5 @@
 """Records a gateway's processes, and which partitions of payers each one owns."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Collection, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import dataclass

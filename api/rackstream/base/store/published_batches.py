@@ -5,8 +5,6 @@ before their usage was known, their batch gets its root only when the usage is k
 batch is never published: it is not on chain, and its receipts move to a later batch.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Converts between rows and dataclasses whose fields have the names of the columns."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import fields
 from typing import TYPE_CHECKING, Any

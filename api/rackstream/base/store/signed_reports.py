@@ -1,7 +1,5 @@
 """Stores other reporters' signed reports, as evidence in case a reporter signs conflicting ones."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from sqlalchemy import Row, bindparam, func, select

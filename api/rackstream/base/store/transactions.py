@@ -1,7 +1,5 @@
 """Stores the outbox of signed transactions, and the outcomes of agreed reports."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Stores a gateway's collections, which are the batches of vouchers that it cashes on chain."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache

@@ -1,7 +1,5 @@
 """x402 payments of the scheme `exact`, each accepted once, and the batches that settle them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from enum import StrEnum

@@ -3,8 +3,6 @@
 Debts are not stored as rows. They are derived from the payments that still lack their refund.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 

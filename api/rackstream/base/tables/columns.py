@@ -1,7 +1,5 @@
 """Describes the columns that a reader needs, and finds them in a table's header."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace

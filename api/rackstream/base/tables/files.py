@@ -1,7 +1,5 @@
 """Opens a workbook or a CSV file. A CSV file is Unicode, and can be packed with gzip or zip."""
 
-from __future__ import annotations
-
 import gzip
 import zipfile
 import zlib

@@ -1,7 +1,5 @@
 """Finds the rows that a spreadsheet hides, and those with an error cell."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Final

@@ -3,8 +3,6 @@
 All patterns here list what is harmless. So a word that they lack costs a question, never money.
 """
 
-from __future__ import annotations
-
 import re
 from enum import Enum, auto
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """Finds a table's header row, and the character that separates its cells."""
 
-from __future__ import annotations
-
 import csv
 import re
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """Reads a JSON Lines file as a table."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Parses `--layout`, which says how to read a table, as in `time=created,dates=day-first`."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Mapping

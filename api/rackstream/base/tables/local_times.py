@@ -1,7 +1,5 @@
 """Converts local times to Unix times, including the hours that clock changes skip or repeat."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, tzinfo

@@ -1,7 +1,5 @@
 """Limits the length of lines and cells. An unread cell can be long, such as a stored prompt."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import Final
 

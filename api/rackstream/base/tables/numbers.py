@@ -1,7 +1,5 @@
 """Parses numbers as people and spreadsheets write them, with units, separators or empty cells."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from decimal import Decimal

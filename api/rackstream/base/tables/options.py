@@ -1,7 +1,5 @@
 """Defines the command-line option that describes the layout of a user's table."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

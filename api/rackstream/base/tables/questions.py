@@ -1,7 +1,5 @@
 """Asks a person about a table. Each answer is a layout setting, which a script gives instead."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple

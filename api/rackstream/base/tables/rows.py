@@ -1,7 +1,5 @@
 """Iterates over a table's data rows, and picks out the cells of the requested columns."""
 
-from __future__ import annotations
-
 import csv
 import re
 from collections import Counter

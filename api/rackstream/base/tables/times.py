@@ -1,7 +1,5 @@
 """Parses the times of one column: Unix times, ISO 8601 and the dates of spreadsheets."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Stops at each value that nothing reads, unless it is harmless or the user accepts it."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections import defaultdict

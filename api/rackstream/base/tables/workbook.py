@@ -1,7 +1,5 @@
 """Reads the sheets of an Excel workbook (.xlsx) as lines of CSV, and writes a plain one."""
 
-from __future__ import annotations
-
 import csv
 import re
 import warnings

@@ -1,7 +1,5 @@
 """Finds a time zone by the name that a user gave."""
 
-from __future__ import annotations
-
 from functools import cache
 from zoneinfo import ZoneInfo, available_timezones
 

@@ -1,7 +1,5 @@
 """Reads events from the cache or from nodes, and asks again for those that a node left out."""
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import AsyncIterator, Callable, Iterable, Sequence

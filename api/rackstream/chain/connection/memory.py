@@ -1,7 +1,5 @@
 """What a connection of the library keeps between its commands, each of which has a new client."""
 
-from __future__ import annotations
-
 import sqlite3
 import weakref
 from functools import cached_property

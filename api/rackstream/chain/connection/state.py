@@ -1,7 +1,5 @@
 """Reads blocks, accounts, contracts and fees, and never older state than the client has seen."""
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Callable, Mapping, Sequence

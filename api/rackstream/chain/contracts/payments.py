@@ -1,7 +1,5 @@
 """Wraps the contracts that take payments for inference."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from rackstream.chain.contracts.base import At, Contract, DecodedEvent

@@ -1,7 +1,5 @@
 """Reads a cluster's prepayments, and builds the calls that pay them out."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Wraps the deployment's stablecoin contract."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import pairwise
 

@@ -1,7 +1,5 @@
 """Looks up clusters by the symbol of their share. Symbols need not be unique."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import Awaitable, Callable, Mapping

@@ -8,8 +8,6 @@ A node can leave events out of a valid answer. A missing payment then looks unpa
 3. If they still differ, distrust the cache, and raise MissingEvents.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Wraps the Leases contract in typed methods."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from rackstream.chain.contracts import Contract

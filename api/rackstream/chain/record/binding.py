@@ -8,8 +8,6 @@
 Only a plan that has something to check is bound (`Plan.is_bound`).
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from typing import Final

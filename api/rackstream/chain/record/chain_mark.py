@@ -5,8 +5,6 @@ their blocks differ, so the mark is a block's hash. It has a file of its own, be
 refuse new keys in the other files.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Final

@@ -1,7 +1,5 @@
 """Finds the release of each contract in a deployment. A contract's release never changes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final

@@ -10,8 +10,6 @@ the service has signed. The web server is not trusted:
    the server cannot hide or roll back an announcement that a client has already seen.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Awaitable, Callable, Iterable, Sequence

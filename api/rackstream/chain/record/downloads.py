@@ -1,7 +1,5 @@
 """Downloads a deployment record or a platform file, within limits of size and time."""
 
-from __future__ import annotations
-
 import time
 from typing import Final
 

@@ -14,8 +14,6 @@ An entry is a file, named by account, nonce and hash, so processes need no lock.
 optional: package 0.6.0 wrote empty files, into the cache folder.
 """
 
-from __future__ import annotations
-
 import json
 import shutil
 import time

@@ -1,7 +1,5 @@
 """Asks the node what happened to the transactions in the journal."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Sequence

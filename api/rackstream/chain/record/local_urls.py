@@ -4,8 +4,6 @@
 library finds the reporters. The file stays after the system has stopped, to say how to resume it.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import asdict, dataclass
 from pathlib import Path

@@ -13,8 +13,6 @@ code. So on first use, the user is asked to compare the ClusterRegistry's addres
 that the issuer gave.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable
 from dataclasses import replace

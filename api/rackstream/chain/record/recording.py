@@ -4,8 +4,6 @@
 killed, `recover` finds the contract through that nonce, so no contract is deployed twice.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final

@@ -5,8 +5,6 @@ is solc's standard JSON input. The sources and their file names are kept exactly
 compiled. The creation code contains a hash of them, so any change would fail verification.
 """
 
-from __future__ import annotations
-
 import json
 import lzma
 import posixpath

@@ -1,7 +1,5 @@
 """Reads who the oracle's reporters were at a past time."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Compares a deployment record with the chain. Each contract is compared with its own release."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Finds the clusters' own contracts, which a deployment record need not list."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import Any

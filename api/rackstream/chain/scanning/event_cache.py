@@ -8,8 +8,6 @@ deleted at any time. A damaged file is rebuilt, and so is one with a proven gap.
 used, events come from the node.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import sqlite3

@@ -1,7 +1,5 @@
 """The event cache's tables in SQLite, and the conversion between rows and events."""
 
-from __future__ import annotations
-
 import sqlite3
 from collections.abc import Iterable, Sequence
 from typing import Final

@@ -8,8 +8,6 @@ library. It differs in two ways:
 - A span belongs to a filter, not to an address. Requests are free here, and only their size counts.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import sqlite3

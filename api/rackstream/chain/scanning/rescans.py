@@ -4,8 +4,6 @@ A scan can take hours, and does not help if the node stays faulty. The count is 
 file, so that it covers all commands and services. Other nodes have a count of their own.
 """
 
-from __future__ import annotations
-
 import math
 import sqlite3
 import time

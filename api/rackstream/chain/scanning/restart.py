@@ -1,7 +1,5 @@
 """Starts a reading again, once, if what it has read so far cannot be used."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 
 from rackstream.chain.client import ChainClient

@@ -1,7 +1,5 @@
 """Reads the last day of a balance for inference: repeated deposits, and gateways' locks."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from rackstream.chain.client import ChainClient

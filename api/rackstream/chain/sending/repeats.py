@@ -1,7 +1,5 @@
 """Tells a retry from a new order, for orders that have no reference on chain."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """Defines `rackstream new`."""
 
-from __future__ import annotations
-
 import shlex
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Generates the files of a new project, and writes them."""
 
-from __future__ import annotations
-
 import json
 import tomllib
 from collections.abc import Iterable, Mapping

@@ -1,7 +1,5 @@
 """Finds where this installation came from, so that a project can install the same."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 from importlib.metadata import Distribution, distribution

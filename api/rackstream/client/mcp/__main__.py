@@ -4,8 +4,6 @@ Standard output carries only the protocol; messages for people go to standard er
 exits when the assistant closes the connection. If the settings are invalid, its exit status is 2.
 """
 
-from __future__ import annotations
-
 import sys
 from contextlib import suppress
 

@@ -4,8 +4,6 @@ Results are short texts with amounts in dollars. Every failure is returned as a 
 reason, so that the assistant can correct its request or tell its user.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager

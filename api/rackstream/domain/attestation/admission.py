@@ -13,8 +13,6 @@ new reporters and auditors need no trusted table of claims. A cluster's hourly r
 wait for the report of another cluster.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass

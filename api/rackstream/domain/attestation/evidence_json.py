@@ -5,8 +5,6 @@ the list alone. An entry has `evidence` (the report) and `certificate` (a chain 
 base64. Its other fields are not signed, and are ignored.
 """
 
-from __future__ import annotations
-
 import re
 from base64 import b64decode
 from typing import Final

@@ -5,8 +5,6 @@ A cluster promises such proofs by appending the chip family to the `gpuModel` of
 identifier (PDI) of its chip: `GPU-…+2921CE551E4EEDA3`.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Iterable

@@ -9,8 +9,6 @@ not sign early, so nobody knows the nonce before the hour begins. A proof looks 
      "reports": [{"gpu": "GPU-…+2921CE551E4EEDA3", "report": "<base64>", "certificates": [0, …]}]}
 """
 
-from __future__ import annotations
-
 import json
 from base64 import b64decode, b64encode
 from collections.abc import Collection, Iterable, Mapping, Sequence

@@ -8,8 +8,6 @@ and chip id. Names such as MINE-0 or node7/3 can rightly occur in many clusters.
 3. `find_overlaps` compares the names and the times in service of those GPUs alone.
 """
 
-from __future__ import annotations
-
 import re
 from array import array
 from collections import Counter, defaultdict

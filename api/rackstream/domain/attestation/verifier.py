@@ -13,8 +13,6 @@ Revocation lists and firmware versions are not checked. Such checks could give d
 different times, but all reporters must reach the same verdict.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The base class of all errors, and the functions that word their messages."""
 
-from __future__ import annotations
-
 import linecache
 import traceback
 from typing import ClassVar, Final

@@ -1,7 +1,5 @@
 """Errors for wrong settings, keys and deployments."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from rackstream.domain.errors.base import RackstreamError, with_advice

@@ -1,7 +1,5 @@
 """Errors for requests that a node, a contract or another server did not complete."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from rackstream.domain.errors.base import RackstreamError

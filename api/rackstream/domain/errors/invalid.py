@@ -1,7 +1,5 @@
 """Errors for invalid values."""
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 from rackstream.domain.errors.base import RackstreamError, short_repr, with_advice

@@ -1,7 +1,5 @@
 """Errors for valid requests that are not allowed, name something unknown, or come too late."""
 
-from __future__ import annotations
-
 from rackstream.domain.errors.base import RackstreamError
 from rackstream.domain.formatting import price
 

@@ -1,7 +1,5 @@
 """Errors for temporary failures."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

@@ -4,8 +4,6 @@ The contract limits each offer, but not their sum, and it accepts any GPU for an
 lists, assignments and access all consult this calendar.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from functools import cached_property

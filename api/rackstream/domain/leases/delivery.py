@@ -8,8 +8,6 @@
    total does not depend on how the hours are grouped into statements.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from itertools import groupby
 from operator import attrgetter

@@ -7,8 +7,6 @@
 4. A failing GPU is never added, but the lease keeps one that cannot be replaced.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Collection, Iterable

@@ -1,7 +1,5 @@
 """Models a lease and its history. A range of hours includes `from_epoch`, but not `until_epoch`."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final

@@ -1,7 +1,5 @@
 """Defines the statement in which reporters attest a lease's missing GPU time (see ILeases.sol)."""
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from rackstream.domain.signing.codec import parse_hex, parse_object, parse_uint

@@ -5,8 +5,6 @@ therefore never reach an `authorized_keys` file. Errors do not quote the text: i
 key.
 """
 
-from __future__ import annotations
-
 from base64 import b64decode, b64encode
 from dataclasses import dataclass
 from hashlib import sha256

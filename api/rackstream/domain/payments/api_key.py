@@ -7,8 +7,6 @@ first two fields. It distinguishes a mistyped key from a key that is not authori
 The key's spending limit, gateway and expiry are stored on chain by `InferencePayments.authorise`.
 """
 
-from __future__ import annotations
-
 from base64 import urlsafe_b64decode, urlsafe_b64encode
 from typing import Final
 

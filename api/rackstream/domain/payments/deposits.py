@@ -4,8 +4,6 @@ A deposit is an EIP-3009 authorisation. Its nonce is a hash that includes the pa
 So anybody may submit the deposit, but nobody can redirect it to another payer.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 

@@ -8,8 +8,6 @@ The module creates the message that the payer signs, the bytes that
      "validAfter": "0", "validBefore": "1700000060", "nonce": "0x…32 bytes"}}
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final

@@ -10,8 +10,6 @@ The signed statement supplements the ModelRegistry, which has only a hash of the
 In the signed message, each text (as UTF-8) and each list is replaced by its keccak256 hash.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final

@@ -4,8 +4,6 @@ Prices are integers, in 10⁻⁶ dollars per million tokens. A charge is rounded
 dollar, once per request.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import Any, Final

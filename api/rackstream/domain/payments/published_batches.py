@@ -10,8 +10,6 @@ A leaf is a receipt's EIP-712 struct hash, so only somebody who has the receipt 
 The leaves are in ascending order, which reveals nothing about the order of the requests.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Mapping, Sequence

@@ -5,8 +5,6 @@ leaf is the receipt's EIP-712 struct hash. Nobody can present an inner node as a
 hashed inputs differ in length: 64 bytes for a node, 512 for a leaf.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Final

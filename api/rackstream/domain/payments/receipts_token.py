@@ -8,8 +8,6 @@ expiry in Unix time (5) and signature (65). If the signer is a contract, the sig
 longer, and only that contract can check it (ERC-1271).
 """
 
-from __future__ import annotations
-
 from base64 import urlsafe_b64decode, urlsafe_b64encode
 from dataclasses import dataclass, field
 from typing import Final

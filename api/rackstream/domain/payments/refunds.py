@@ -4,8 +4,6 @@ Each refund is for one receipt. Its nonce is derived from the payer and the rece
 stablecoin accepts each nonce only once. So a refund cannot be paid twice, whoever submits it.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from rackstream.domain.payments.deposits import bound_nonce, receive_message

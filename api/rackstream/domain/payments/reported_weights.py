@@ -9,8 +9,6 @@ They are compared with the model owner's statement. These server versions were e
 | vLLM 0.35, SGLang 1.0, llama.cpp b9222 | nothing but a path |
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Models a customer's spending, as a gateway reports it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any, Final
 

@@ -6,8 +6,6 @@ tokens. If you join consecutive tokens of a text that `prose` has normalised, an
 again, you therefore get the same tokens.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass

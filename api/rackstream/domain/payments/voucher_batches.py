@@ -3,8 +3,6 @@
 The calldata and events show how much each voucher paid for each `Work`: a model on a cluster.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final, NamedTuple

@@ -4,8 +4,6 @@ packs vouchers for `contracts/payments/VoucherBatch.sol`. Amounts are in 10‚Åª‚Å
 `domain` always comes from `payments_domain`, so a signature is valid for one contract on one chain.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import astuple, dataclass, field
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Identifies what a payment is for: a cluster and a model. Mirrors `contracts/types/Work.sol`."""
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from rackstream.domain.signing.eip712 import address_word, word

@@ -16,8 +16,6 @@ Other fields, such as `resource`, are not part of the payment and are ignored. A
 asset's smallest unit, here 10⁻⁶ dollars.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 import json

@@ -1,8 +1,6 @@
 """Decodes a settled batch of x402 payments from the events of `contracts/payments/X402Settler.sol`.
 A credit is the unused part of a payment. Amounts are in 10⁻⁶ dollars."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Recomputes a loan's debt from its payouts and repayments."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from rackstream.domain.revenue.debt_service import INTEREST_SCALE

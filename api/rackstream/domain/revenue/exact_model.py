@@ -5,8 +5,6 @@ forecast payouts. `rackstream scenario` compares it with the contracts after eac
 Unlike the contracts, it can keep a reserve for operating cost and debt service (`cushion_usd6`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from copy import copy
 from dataclasses import dataclass, field, replace

@@ -14,8 +14,6 @@ Anything else is `unchecked`. Delays of up to 31 days can move 103 days' income 
 that is 72 %, so an operator that passes on half cannot reach 75 % by its timing.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace

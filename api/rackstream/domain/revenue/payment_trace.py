@@ -4,8 +4,6 @@ The trace splits the payment into parts, which are exact fractions of 10⁻⁶ d
 the parts add up to the request's charge. With x402, they also include the unused amount.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum

@@ -4,8 +4,6 @@ The checks only warn and move no money, because a careful forger can pass them. 
 estimates that were not fitted to real energy data.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from enum import StrEnum

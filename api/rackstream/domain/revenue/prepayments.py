@@ -1,8 +1,6 @@
 """Computes what is due of a cluster's prepaid revenue, as `Prepayments.sol` does, and how much of
 a payment is kept back there."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final

@@ -3,8 +3,6 @@
 A year has 365 days. The search is for the logarithm of the growth per second.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from decimal import Context, Decimal, localcontext
 from itertools import pairwise

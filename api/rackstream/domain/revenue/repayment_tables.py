@@ -4,8 +4,6 @@ A table has one entry for each period of 30 days: the most principal that may st
 period's end, in basis points of the amount lent. The last entry is 0.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from fractions import Fraction
 from itertools import pairwise

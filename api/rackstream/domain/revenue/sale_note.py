@@ -14,8 +14,6 @@ binds a note to its cluster, amount and reference, and finds it inside a Safe's 
 | 1-200 | the model's name in UTF-8                      |
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from itertools import pairwise

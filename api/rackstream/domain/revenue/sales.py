@@ -5,8 +5,6 @@ The result always adds up, whatever a gateway reports:
     sum of the rows + earlier - uncollected - fees - royalties = received by the cluster
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace

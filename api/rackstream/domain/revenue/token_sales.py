@@ -3,8 +3,6 @@
 Forecasts, outlooks and simulations all compute with a rent. This is the only conversion.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from fractions import Fraction
 from math import ceil, floor

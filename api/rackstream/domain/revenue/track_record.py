@@ -1,7 +1,5 @@
 """Measures the trend of a cluster's rent, and finds its outages and idle days."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from fractions import Fraction
 from itertools import combinations, groupby, pairwise, takewhile

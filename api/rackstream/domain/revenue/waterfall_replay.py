@@ -10,8 +10,6 @@ remembers only what was already assigned. Amounts are in 10⁻⁶ dollars, times
    make all later ones look wrong.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Defines announcements: a service's URL or a party's name, signed with an on-chain key."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from typing import Any, Final, Literal, get_args

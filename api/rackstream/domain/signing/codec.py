@@ -1,7 +1,5 @@
 """Converts ids, addresses and integers to and from JSON."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from functools import lru_cache

@@ -4,8 +4,6 @@ A signature covers the hash of typed fields and of a domain, so it is invalid fo
 or chain.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import cache, cached_property

@@ -1,7 +1,5 @@
 """Fast keccak256 of many equal-sized messages. A million GPUs need eight million hashes an hour."""
 
-from __future__ import annotations
-
 from functools import cache
 from typing import Any, Final
 

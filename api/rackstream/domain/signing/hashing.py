@@ -4,8 +4,6 @@ It uses safe-pysha3, a C extension: hashing a sample takes about 1 µs, a sixth 
 eth_hash's default backend needs. It has wheels only for Linux, so other systems use PyCryptodome.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 

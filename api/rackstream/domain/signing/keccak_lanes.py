@@ -4,8 +4,6 @@ No library for Python offers this. The rounds are written for LLVM, which compil
 machine when they are first needed, so Rackstream needs no C compiler and no binary of its own.
 """
 
-from __future__ import annotations
-
 import ctypes
 from collections.abc import Callable, Sequence
 from functools import cache, reduce

@@ -9,8 +9,6 @@ The layout is that of StandardMerkleTree in `@openzeppelin/merkle-tree`:
 - The smaller hash of a pair is hashed first, so a proof needs no directions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 
 from rackstream.domain.errors import NotFound

@@ -1,7 +1,5 @@
 """Computes the roots of many small Merkle trees at once, with the same results as `merkle.py`."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import numpy as np

@@ -3,8 +3,6 @@
 They use libsecp256k1: signing takes about 30 µs, recovering the signer 50 µs.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from btclib_secp256k1 import keys, recovery
@@ -69,7 +67,7 @@ class Signer:
         signed, parity = recovery.sign(digest, self._key, verify=False)
         return Signature(signed + bytes([27 + parity]))
 
-    def sign_message(self, message: SignableMessage) -> Signature:
+    def sign_message(self, message: "SignableMessage") -> Signature:
         """Sign an EIP-191 message. eth_account would do it in Python, and not in constant time."""
         return self.sign(keccak256(b"\x19" + message.version + message.header + message.body))
 

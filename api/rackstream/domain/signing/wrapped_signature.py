@@ -4,8 +4,6 @@ A wrapped signature is the ABI encoding of (factory, calldata, signature), follo
 32-byte suffix. Calling the factory with that calldata deploys the account.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from rackstream.domain.errors import Malformed

@@ -1,7 +1,5 @@
 """Checks and packs a long batch on arrays. An agent sends such batches while it catches up."""
 
-from __future__ import annotations
-
 from binascii import unhexlify
 from typing import Final
 

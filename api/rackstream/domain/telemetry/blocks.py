@@ -15,8 +15,6 @@ whose GPUs are consecutive in `gpu_ids`. Most batches are one run. Splitting a r
 Energy counters are stored as all lower 32 bits, then all upper 32 bits, which compress well.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from compression import zstd
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 Mirrors `contracts/libraries/Epochs.sol`.
 """
 
-from __future__ import annotations
-
 from rackstream.domain.types import EPOCH_SECONDS, Epoch
 
 EPOCH_MS = EPOCH_SECONDS * 1_000

@@ -4,8 +4,6 @@ An honest reporter signs at most one, so the two signatures are sufficient proof
 `contracts/oracle/ReporterRegistry.sol` verifies it and slashes the reporter's bond.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from rackstream.domain.signing.codec import (

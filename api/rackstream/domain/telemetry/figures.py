@@ -19,8 +19,6 @@ Definitions:
   `increase`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from itertools import groupby

@@ -8,8 +8,6 @@ the one on chain:
       1700000000000, "untilMs": "18446744073709551615", "sampleIntervalMs": 57000}, …]}
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -11,8 +11,6 @@ Anybody may send a page. A reporter checks the page's proof against the root on 
 cannot spoil an upload with a false page.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """Shows which of a cluster's GPU machines send samples, and which are silent."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ Packed batches can be concatenated. A packed batch holds enough to rebuild the s
 signature can still be verified. Integers are little-endian.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import starmap
 from struct import Struct

@@ -10,8 +10,6 @@ The GPUs of such a node cover the same time, so their values can be summed befor
 computed. The roster is the table of all GPUs. A node is identified by the row of its first GPU.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Any, Final, NamedTuple
 

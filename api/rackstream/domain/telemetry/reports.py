@@ -3,8 +3,6 @@
 `contracts/oracle/interfaces/IMetricsOracle.sol` defines the signed message.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from functools import cached_property

@@ -4,8 +4,6 @@ Here, a *node* is the set of GPUs that one agent samples. Nodes are grouped into
 first byte of the agent's address.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Iterable, Iterator

@@ -1,7 +1,5 @@
 """Rounds decide which reporter proposes an epoch's report, and when the next one takes over."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from rackstream.domain.telemetry.epochs import epoch_end

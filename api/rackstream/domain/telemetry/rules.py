@@ -5,8 +5,6 @@ for an epoch. The version depends on the epoch, not on when its metrics are comp
 `CONTRIBUTING.md` explains how to add a version.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Final, NamedTuple

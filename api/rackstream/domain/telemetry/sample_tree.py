@@ -17,8 +17,6 @@ A sample belongs to the node to which its GPU is registered in the epoch. If the
 its samples from before the epoch belong to the new node, although the old agent signed them.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 

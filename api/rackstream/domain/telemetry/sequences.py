@@ -1,7 +1,5 @@
 """Tracks an agent's progress, and which of its sequence numbers a reporter has stored."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from itertools import pairwise, starmap
 from struct import Struct

@@ -3,8 +3,6 @@
 numpy is imported inside the functions, because importing it here would slow the start by 0.1 s.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 
 from rackstream.domain.telemetry.packed_batches import ReceivedBatch, json_lines, unpack_batches

@@ -1,7 +1,5 @@
 """The input and result types of `shard_close`, which computes a shard's metrics for an epoch."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final, NamedTuple

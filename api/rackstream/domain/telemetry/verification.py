@@ -6,8 +6,6 @@ converts such text directly to a `PackedBatch`. Every other batch, valid or not,
 `parse_batch`, so errors come only from there.
 """
 
-from __future__ import annotations
-
 import re
 from binascii import unhexlify
 from collections.abc import Sequence

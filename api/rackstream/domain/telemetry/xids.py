@@ -5,8 +5,6 @@ health checks report. XID 94, a contained memory error, is left out although DCG
 error ends one application but the GPU keeps working, so it is not downtime.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 DRAINING_XIDS_1: Final = frozenset({48, 64, 74, 79})

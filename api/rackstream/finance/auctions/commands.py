@@ -1,7 +1,5 @@
 """Defines `rackstream auction`, whose subcommands start, bid in and close a cluster's auction."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 import click

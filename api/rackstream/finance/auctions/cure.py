@@ -5,8 +5,6 @@
 3. Ask the payer for what is still missing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final

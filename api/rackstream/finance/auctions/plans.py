@@ -1,7 +1,5 @@
 """Plans the transactions that open and close an auction, and that place and withdraw bids."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

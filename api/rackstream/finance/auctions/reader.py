@@ -1,7 +1,5 @@
 """Reads a cluster's newest auction, and the money that bidders can withdraw."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace

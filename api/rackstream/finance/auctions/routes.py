@@ -1,7 +1,5 @@
 """Defines the auction page, the wallet routes for bidders, and the REST route for auctions."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 from typing import Final

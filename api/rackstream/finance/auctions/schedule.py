@@ -4,8 +4,6 @@ Since contract release 0.9.0, a forced sale closes only after a public last call
 day to cure the default or to bid, and then three days to close. If those pass, it takes a new call.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Defines the JSON models of auctions, for the REST API and for `--json`."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from pydantic import Field

@@ -12,8 +12,6 @@ The call and the closing are held back while waiting money could cure the defaul
 below book value, or income is paused.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Final
 

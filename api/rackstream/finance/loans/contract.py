@@ -1,7 +1,5 @@
 """Wraps a Facility, the contract of one loan, in typed methods. Amounts are in 10⁻⁶ dollars."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import IntEnum
 from typing import Final

@@ -1,7 +1,5 @@
 """Routes for a cluster's loans and consents: the page, wallet transactions and the REST API."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import pairwise
 from pathlib import Path

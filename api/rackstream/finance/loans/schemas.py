@@ -1,7 +1,5 @@
 """Defines the JSON models of loans and consents, for the REST API and for `--json`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Final, Literal
 

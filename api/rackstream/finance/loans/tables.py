@@ -1,7 +1,5 @@
 """Formats loans as tables for the terminal."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 

@@ -5,8 +5,6 @@ distribution that reaches the reserve or the holders. It has cleared all arrears
 payment nor a payment's label can imitate one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import pairwise
 from typing import Final

@@ -4,8 +4,6 @@ A test counts only the GPUs of its first hour, and the next test begins when it 
 later batch waits for the registry's notice, then for the running test, and then for its own.
 """
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass, replace
 from typing import Final

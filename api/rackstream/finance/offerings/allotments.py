@@ -4,8 +4,6 @@ Investors whom a holding rule has refused are retried once a day, after all othe
 use up the budget that the others need.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 from typing import Final

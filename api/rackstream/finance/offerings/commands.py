@@ -1,7 +1,5 @@
 """Defines the command `rackstream offering`."""
 
-from __future__ import annotations
-
 import shlex
 from dataclasses import replace
 from functools import partial

@@ -4,8 +4,6 @@ Both contracts were added in release 0.2.0, so an older deployment may have neit
 this module are whole shares, whereas the other contracts count in 10⁻⁶ shares.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import IntEnum
 from typing import Final

@@ -3,8 +3,6 @@
 Both continue from the chain's state, so an interrupted run never deploys a contract twice.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Final

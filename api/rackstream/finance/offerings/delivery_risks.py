@@ -1,7 +1,5 @@
 """Warns share buyers about refunds, and warns when a GPU acceptance test may miss its deadline."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from rackstream.chain.platform import Platform

@@ -6,8 +6,6 @@ pay it sale proceeds, refunds and repayments. Since 0.7.0 only a transfer agent 
 and gets a duty for it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from rackstream.chain.batches import read_each

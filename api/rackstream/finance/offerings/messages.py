@@ -1,7 +1,5 @@
 """Builds the messages that describe offerings' states and outcomes, and the contract's errors."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """What the owner of running GPUs must know before it offers them in a token issue."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 from typing import Final
 

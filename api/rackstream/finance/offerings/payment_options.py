@@ -4,8 +4,6 @@ Without a reference, a retry with `--amount` looks like a second payment, so a r
 `--again`. `--total` is what the account should have paid in all. Only the missing part is sent.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any

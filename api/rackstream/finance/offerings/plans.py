@@ -1,7 +1,5 @@
 """Plans an offering's payments: into the escrow, to the supplier, and back to investors."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace

@@ -4,8 +4,6 @@ Commands, pages, wallet confirmations and the REST API all show these sentences.
 them with docs/promises.md. `PromisesInvariants` tests that the contracts keep each promise.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final, NamedTuple

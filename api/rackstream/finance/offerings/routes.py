@@ -1,7 +1,5 @@
 """Defines the pages, wallet routes and REST routes for offerings."""
 
-from __future__ import annotations
-
 import pathlib
 from typing import Annotated, Final
 

@@ -1,7 +1,5 @@
 """JSON models of offerings, for the REST API and for `--json`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Literal
 

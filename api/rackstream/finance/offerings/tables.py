@@ -1,7 +1,5 @@
 """Formats offerings as tables for the terminal and the console."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from rackstream.domain.formatting import counted, price, utc

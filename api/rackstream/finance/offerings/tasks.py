@@ -13,8 +13,6 @@ while a change of the payee is pending. Before release 0.4.0, such a pending cha
 the test, because in those contracts a passed test pays the supplier at once.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Final

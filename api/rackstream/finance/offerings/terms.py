@@ -1,7 +1,5 @@
 """Writes an offering's terms as text, for the page, the REST API and the commands."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass

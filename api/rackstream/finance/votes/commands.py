@@ -1,7 +1,5 @@
 """Defines the command `rackstream vote`, with which holders propose changes and vote on them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial

@@ -5,8 +5,6 @@ records the holders' consent. The Vehicle makes the change later, once everybody
 notice period is over. This module does no I/O.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum

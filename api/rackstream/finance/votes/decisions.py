@@ -3,8 +3,6 @@
 All words come from the calldata and the chain. None comes from the proposer's text.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from math import ceil

@@ -4,8 +4,6 @@ Appointing an operator changes no key: only the predecessor's agents can sign sa
 trustee registers the successor's list of GPUs.
 """
 
-from __future__ import annotations
-
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block, ClusterStatus
 from rackstream.domain.telemetry.epochs import epoch_at

@@ -1,7 +1,5 @@
 """Builds the messages about proposals that the terminal and the web pages show."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Final
 

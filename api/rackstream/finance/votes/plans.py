@@ -1,7 +1,5 @@
 """Plans delegations, proposals and votes. Also adds voting to older clusters that lack it."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

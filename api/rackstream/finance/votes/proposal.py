@@ -1,7 +1,5 @@
 """Defines a proposal as the voting contract knows it, and the times that its rules set."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final

@@ -1,7 +1,5 @@
 """Reads the decisions of a cluster's holders."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """Defines the page of a cluster's votes, the wallet routes for voters, and the REST routes."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Annotated, Final
 

@@ -8,8 +8,6 @@
 A call that would undo a later repair is never executed.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Final
 

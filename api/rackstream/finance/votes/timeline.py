@@ -1,7 +1,5 @@
 """Lays out a decision's past and coming steps for its card."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final, Literal, NamedTuple
 

@@ -1,7 +1,5 @@
 """Reads what one account can do in a cluster's votes, and what it has done."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Lists what an account has yet to do in the decisions of its clusters."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final

@@ -3,8 +3,6 @@
 The exit status is 0 after a requested stop, 1 after a fault, and 2 for unusable settings.
 """
 
-from __future__ import annotations
-
 import secrets
 import sys
 from pathlib import Path

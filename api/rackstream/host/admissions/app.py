@@ -3,8 +3,6 @@
 `rackstream web` forwards visitors' requests to `/v1/public`.
 """
 
-from __future__ import annotations
-
 import secrets
 from typing import Annotated, Final, Literal
 

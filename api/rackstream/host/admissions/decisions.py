@@ -4,8 +4,6 @@ On chain, an attestation overrides any revocation with an earlier date. So an at
 the time of its approval, not the time of sending. A revocation between the two stays in force.
 """
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 from collections import Counter

@@ -3,8 +3,6 @@
 A payment is stored with its amount before it is sent, so the daily budget survives a restart.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import Final
 

@@ -4,8 +4,6 @@ A killed process loses nothing. The service stores each approval before it ackno
 transaction before it sends it. An application stays approved until its transaction is final.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from dataclasses import replace

@@ -4,8 +4,6 @@ The service itself writes the message to sign, so it never parses an untrusted m
 the message and deletes it on first use, so a signature is valid for only one request.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta

@@ -9,8 +9,6 @@ Exit status: 0 stopped by a signal, 1 failed, 2 invalid settings.
 `rackstream keeper check` lists problems that would prevent a start, and exits with 1 if any exist.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections.abc import AsyncIterator

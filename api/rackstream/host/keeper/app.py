@@ -1,7 +1,5 @@
 """Wraps the keeper in a web application that serves its health checks and metrics."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from fastapi import APIRouter, FastAPI, Request, Response

@@ -1,7 +1,5 @@
 """Decides which tasks the daily gas budget allows, and whether deadlines can be met."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Creates a task finder for each kind of task that a keeper performs."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import httpx

@@ -10,8 +10,6 @@ Killing the process loses nothing: due tasks are read from the chain, and a tran
 before it is sent. If a task is sent twice, gas is wasted, but nobody is paid twice.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Defines the keeper's metrics for Prometheus."""
 
-from __future__ import annotations
-
 from rackstream.kit.service.metrics import SendingMetrics
 
 

@@ -1,7 +1,5 @@
 """Estimates a keeper's daily transactions, for the gas forecast to use until real data exists."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from rackstream.chain.contracts import ClusterRegistry

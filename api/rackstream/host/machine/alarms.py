@@ -1,7 +1,5 @@
 """Implements `[notify]`: sends a machine's problems and its party's notices, and a heartbeat."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections.abc import Callable, Sequence

@@ -16,8 +16,6 @@ Each step reads the chain first, so the command can be interrupted and repeated.
 the cluster's id, which it stores in the GPU manifest, and the earlier manifests (`gpus/`).
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from decimal import Decimal
 from functools import partial

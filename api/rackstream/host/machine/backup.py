@@ -10,8 +10,6 @@ ones, because those are newer than the backup. Damaged files and keys are set as
 describes how the services catch up.
 """
 
-from __future__ import annotations
-
 import io
 import json
 import os

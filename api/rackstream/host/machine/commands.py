@@ -1,7 +1,5 @@
 """Defines the commands that set up and run the services configured in `rackstream.toml`."""
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Callable, Iterator

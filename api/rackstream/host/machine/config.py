@@ -1,7 +1,5 @@
 """Reads `rackstream.toml`, which `scaffold.py` writes and docs/live.md describes."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@
 the folder, so cron jobs need no variables of their own.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

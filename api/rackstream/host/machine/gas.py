@@ -6,8 +6,6 @@ the cap, each refill is logged in a file before it is sent. After a restore, the
 of the gas account's transactions. Each missing transaction counts as a refill of the maximum size.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Callable, Collection

@@ -1,7 +1,5 @@
 """Finds the GPUs for a new `rackstream.toml`, or for a cluster that grows."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Sequence

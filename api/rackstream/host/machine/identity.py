@@ -1,7 +1,5 @@
 """Decides whether a backup belongs to the folder into which it is restored."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass, field
 from pathlib import Path

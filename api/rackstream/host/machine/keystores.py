@@ -1,7 +1,5 @@
 """Stores a machine's keys as `NAME.json` and `NAME.password`, readable only by their owner."""
 
-from __future__ import annotations
-
 import json
 import re
 import secrets

@@ -1,7 +1,5 @@
 """Implements the steps of `rackstream apply` that run only for the founder of a platform."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final

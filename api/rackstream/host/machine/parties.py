@@ -3,8 +3,6 @@
 Each function sends its party's transactions, and returns instructions for whoever must act next.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path

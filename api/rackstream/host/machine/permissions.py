@@ -3,8 +3,6 @@
 A machine belongs to the owner of `rackstream.toml`, unless root has run its services.
 """
 
-from __future__ import annotations
-
 import os
 import shlex
 import stat

@@ -1,7 +1,5 @@
 """Runs the embedded PostgreSQL server as a supervised service, and manages its databases."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import time

@@ -1,7 +1,5 @@
 """Updates the gateway's fleet file to match the `[[sell]]` sections of rackstream.toml."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace

@@ -1,8 +1,6 @@
 """Builds the output of `rackstream serve --caddyfile`, which configures a reverse proxy that adds
 TLS and hides the private routes."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from rackstream.domain.errors import ConfigurationError

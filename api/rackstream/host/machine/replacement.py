@@ -7,8 +7,6 @@
 4. Create the new key. `apply` then funds and registers it (`successors.py`).
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import Callable

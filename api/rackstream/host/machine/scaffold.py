@@ -6,8 +6,6 @@
 3. Add a profile, so that the other commands use this chain and account.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace

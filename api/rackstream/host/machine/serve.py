@@ -6,8 +6,6 @@ refills their gas, and rotates their logs and keys when due. It prints a line wh
 status changes, and sends the messages of `[notify]`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import fcntl
 import getpass

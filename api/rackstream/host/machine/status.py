@@ -1,7 +1,5 @@
 """`rackstream status`: shows a machine's state, with a remedy for each problem."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from functools import partial

@@ -5,8 +5,6 @@ kept in `NAME-next.json`. The functions that `rackstream apply` calls here retur
 anything that the user must still do.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import replace
 

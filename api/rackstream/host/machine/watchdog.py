@@ -1,7 +1,5 @@
 """Kills a service that still runs but no longer answers, so that its supervisor restarts it."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from typing import Final

@@ -1,7 +1,5 @@
 """Defines the command `rackstream watch`."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress

@@ -1,7 +1,5 @@
 """Delivers messages through Apprise, and calls heartbeat URLs. No URL is printed or stored."""
 
-from __future__ import annotations
-
 import logging
 import re
 from collections.abc import Iterable

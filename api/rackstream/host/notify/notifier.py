@@ -8,8 +8,6 @@
 4. Each destination gets new messages first, and then those that have waited longest for a retry.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable, Iterable, Sequence

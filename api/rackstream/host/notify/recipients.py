@@ -4,8 +4,6 @@ Apprise's services ask `is_delivered` before each recipient, and call `mark_deli
 Apprise forgets the answers after each call. Here they go into a list that the caller can store.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

@@ -1,7 +1,5 @@
 """Reads accounts' notices, and passes them to a notifier as alarms."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from typing import Final

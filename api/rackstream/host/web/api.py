@@ -1,7 +1,5 @@
 """Builds the REST API as a web application that is separate from the web pages."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Builds the application of `rackstream web`, which serves the pages and the REST API."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

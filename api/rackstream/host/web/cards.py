@@ -1,7 +1,5 @@
 """Reads what a list shows of each cluster: its record, its return, its risks and its open loans."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass

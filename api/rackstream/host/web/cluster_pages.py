@@ -1,7 +1,5 @@
 """Serves the pages of clusters and offerings, and their documents."""
 
-from __future__ import annotations
-
 import asyncio
 from http import HTTPStatus
 from pathlib import Path

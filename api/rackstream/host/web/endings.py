@@ -1,7 +1,5 @@
 """Reads how a cluster is ending. Its card and its pages lead with that, instead of an estimate."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from rackstream.chain.contracts import totals

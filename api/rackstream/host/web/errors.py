@@ -1,7 +1,5 @@
 """Renders errors as pages."""
 
-from __future__ import annotations
-
 from http import HTTPStatus
 
 import structlog

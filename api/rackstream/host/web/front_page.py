@@ -1,7 +1,5 @@
 """Builds the front page, which lists each cluster with its return and its risks."""
 
-from __future__ import annotations
-
 from http import HTTPStatus
 from pathlib import Path
 from typing import Any, Final

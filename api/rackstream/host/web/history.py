@@ -3,8 +3,6 @@
 If there is no index, or it cannot be read, the pages leave these sections out.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass

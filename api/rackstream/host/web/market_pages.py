@@ -1,7 +1,5 @@
 """Defines the market's pages. Each combines share trades, leases and loans against shares."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Lists the clusters in which an address has a role, and lets an operator withdraw its pay."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from pathlib import Path

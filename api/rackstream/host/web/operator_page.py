@@ -3,8 +3,6 @@
 It simulates contract calls to learn what is due, so the contracts' rules are not repeated here.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass

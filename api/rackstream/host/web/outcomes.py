@@ -8,8 +8,6 @@ transaction changes its hash. So while there is no receipt, new blocks are searc
 and for a transaction that cancels the call.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

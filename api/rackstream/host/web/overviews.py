@@ -6,8 +6,6 @@
 3. Only if there is none, the visitor gets what can be read quickly. That is never cached.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable, Callable

@@ -1,7 +1,5 @@
 """Serves a connected wallet's own figures. Pages are the same for all; scripts insert these."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from pathlib import Path

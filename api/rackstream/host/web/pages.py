@@ -1,7 +1,5 @@
 """Serves the pages that use several features, such as the operator, statement and health pages."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import UTC, datetime
 from http import HTTPStatus

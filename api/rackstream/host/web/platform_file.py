@@ -1,7 +1,5 @@
 """Serves the platform file, which holds the deployment record and the services' signed URLs."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import Final

@@ -1,7 +1,5 @@
 """Serves the page of an address: its holdings and why they gained, its notices, and its roles."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Sequence
 from contextlib import suppress

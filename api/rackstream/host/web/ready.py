@@ -3,8 +3,6 @@
 The proxies keep the paymaster's URL and the KYC provider's routes private.
 """
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 from typing import Final, Literal

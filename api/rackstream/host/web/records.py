@@ -1,7 +1,5 @@
 """Reads what a cluster's record needs beyond its history: its tokens, and the price of a share."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from rackstream.domain.formatting import UNIT

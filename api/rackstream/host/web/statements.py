@@ -4,8 +4,6 @@ A statement reads all events of an account's shares, which can take many request
 only a few statements are read at a time, and the queue of waiting ones is limited.
 """
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 from io import BytesIO, StringIO

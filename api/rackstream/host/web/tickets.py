@@ -4,8 +4,6 @@ A ticket plans the order as its review does, and shows the same refusal. Without
 ready (`can_plan`), it quotes what the market or the offering has for anybody.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Final

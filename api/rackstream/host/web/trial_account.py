@@ -4,8 +4,6 @@ These routes sign with keys of the public test mnemonic. They exist only on the 
 answer only requests from this server's own pages.
 """
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass, field
 from functools import cache

@@ -1,7 +1,5 @@
 """Builds the notices of duties on the way from an open offering to paid GPUs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Builds the notices of duties. Each says what waits, what silence costs, and the command."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 

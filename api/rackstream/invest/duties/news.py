@@ -1,7 +1,5 @@
 """Tells a cluster's officers and supplier of a bad ending, although they have not invested."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from collections.abc import Set as AbstractSet
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Builds the notices about a change of operator, for the old one, the new one and the trustee."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Finds an account's roles, and reads what waits for each of them."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence
 from enum import StrEnum

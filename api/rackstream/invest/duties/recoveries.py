@@ -4,8 +4,6 @@ A recovery acts in one cluster, and that cluster's roles may have cheated. So a 
 check first, and never copies the replacement wallet from the other cluster's order.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final

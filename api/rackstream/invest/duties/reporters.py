@@ -1,7 +1,5 @@
 """Tells reporters of disputes and penalties, and the oracle admin what the next set needs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from rackstream.chain.client import HistoryMissing

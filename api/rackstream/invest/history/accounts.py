@@ -1,7 +1,5 @@
 """Draws up a cluster's monthly accounts from its money events."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from itertools import pairwise
 from operator import attrgetter

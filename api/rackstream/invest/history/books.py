@@ -3,8 +3,6 @@
 Times are Unix seconds. A figure at a time includes the events of that second.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence

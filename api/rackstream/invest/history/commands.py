@@ -1,7 +1,5 @@
 """`rackstream cluster history`."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Events with their Unix times, oldest first."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterator, Sequence
 from operator import attrgetter

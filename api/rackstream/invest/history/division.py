@@ -1,7 +1,5 @@
 """Shows where the money of some periods went, in rounded amounts that add up."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """The words and cells in which pages and commands show a cluster's history."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

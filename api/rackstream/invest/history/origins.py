@@ -4,8 +4,6 @@ Anybody can make a one-off payment, or pay as a related party, to dress a cluste
 shown apart, and is deducted from the holders' part of the distributions that passed it on.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import Counter, deque
 from collections.abc import Mapping, Sequence

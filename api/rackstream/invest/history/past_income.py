@@ -4,8 +4,6 @@ A paid invoice counts from the hours that earned it. Money that waited for a dis
 out, because no event records it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property

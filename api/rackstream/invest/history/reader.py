@@ -1,7 +1,5 @@
 """Sums a cluster's past by month, by day for 30 days, and by hour since yesterday. All in UTC."""
 
-from __future__ import annotations
-
 import asyncio
 from bisect import bisect_right
 from collections import Counter

@@ -1,7 +1,5 @@
 """Prepares a cluster's record: its GPU time, tokens, income and payouts on one time axis."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property

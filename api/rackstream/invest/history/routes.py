@@ -1,7 +1,5 @@
 """Defines the REST route of a cluster's history."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Defines the JSON models of a cluster's history."""
 
-from __future__ import annotations
-
 from pydantic import Field
 
 from rackstream.base.schemas import AnswerBlock, BigInteger, Bps, Model, Row, SignedInteger

@@ -1,7 +1,5 @@
 """The time spans that charts can cover, and their labels."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import UTC, datetime
 from enum import StrEnum

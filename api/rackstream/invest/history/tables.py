@@ -1,7 +1,5 @@
 """Prints a cluster's history."""
 
-from __future__ import annotations
-
 from rackstream.domain.formatting import cents, mid_sentence, utc
 from rackstream.invest.history.messages import columns_of, describe_outages, describe_timing
 from rackstream.invest.history.reader import History

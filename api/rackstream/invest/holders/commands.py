@@ -1,7 +1,5 @@
 """Defines `rackstream share transfer`, `share holders` and `income pay-holders`."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from datetime import date
 from pathlib import Path

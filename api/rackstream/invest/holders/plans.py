@@ -1,7 +1,5 @@
 """Plans a payout to all of a cluster's holders whose wallets are safe to pay."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace

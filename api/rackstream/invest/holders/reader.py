@@ -4,8 +4,6 @@ Transfer events name everybody who ever held shares, and give the balances at an
 are checked against each wallet's present balance and against the total supply.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """The JSON model of the register's rows, for `--json` and the library."""
 
-from __future__ import annotations
-
 from typing import Self
 
 from pydantic import Field

@@ -1,7 +1,5 @@
 """Shows the register as a table for the terminal, and as a CSV file."""
 
-from __future__ import annotations
-
 import csv
 import io
 from collections.abc import Sequence

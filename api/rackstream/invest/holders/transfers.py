@@ -1,7 +1,5 @@
 """Plans a holder's transfer of shares."""
 
-from __future__ import annotations
-
 from rackstream.base.option_names import uses_keywords
 from rackstream.chain.plan import NEXT_BLOCK, OutOfDate, Plan
 from rackstream.chain.platform import Platform

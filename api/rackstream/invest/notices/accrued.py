@@ -1,7 +1,5 @@
 """Reads a cluster's income that has not reached its holders yet."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Builds the notices about a cluster's auction, without doing any I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from rackstream.domain.formatting import UNIT, at_least, dollars, utc

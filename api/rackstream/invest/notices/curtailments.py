@@ -1,7 +1,5 @@
 """Tells holders of a curtailment. An announcement explains an outage, and never hides it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Turns the holders' decisions into notices, and points from lasting trouble to their remedy."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import Final

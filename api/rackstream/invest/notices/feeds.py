@@ -1,7 +1,5 @@
 """Writes notices as an Atom feed (RFC 4287) and as a calendar (RFC 5545)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime

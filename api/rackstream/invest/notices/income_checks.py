@@ -1,7 +1,5 @@
 """Finds a benchmark for a cluster's income, checks the income, and warns of problems."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Tells a holder that nobody releases its cluster's instalments."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from rackstream.domain.formatting import CENT, dollars, utc

@@ -1,7 +1,5 @@
 """Reads which clusters' issuers are to be replaced, or have been."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 

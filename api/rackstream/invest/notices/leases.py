@@ -1,7 +1,5 @@
 """Tells lessees and operators of leases that lack GPUs, are curtailed, or end soon."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Iterable, Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Builds the notices about a cluster's loans, without doing any I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from rackstream.domain.formatting import dollars, percent, utc

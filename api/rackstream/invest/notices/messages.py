@@ -1,7 +1,5 @@
 """Turns readings of a cluster into notices, without doing any I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import takewhile

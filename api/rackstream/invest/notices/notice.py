@@ -1,7 +1,5 @@
 """Defines notices: the warnings and deadlines that investors see about a cluster or wallet."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import KW_ONLY, dataclass
 from enum import IntEnum, StrEnum

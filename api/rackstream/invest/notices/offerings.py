@@ -1,7 +1,5 @@
 """Builds the notice about an offering that has failed, or was delivered only in part. No I/O."""
 
-from __future__ import annotations
-
 from rackstream.finance.offerings.contract import OfferingState
 from rackstream.finance.offerings.messages import describe_ending
 from rackstream.finance.offerings.reader.offerings import OfferingReading

@@ -1,7 +1,5 @@
 """Builds notices about a cluster's trustee and transfer agent, who together can move shares."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Final
 

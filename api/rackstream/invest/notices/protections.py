@@ -5,8 +5,6 @@ the GPUs' work? Who is paid first? Can the investor get out? If a check cannot b
 says so.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import StrEnum

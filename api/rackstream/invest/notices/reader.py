@@ -3,8 +3,6 @@
 `portfolios/notices.py` adds the notices of one wallet.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Iterable, Sequence
 from typing import Final

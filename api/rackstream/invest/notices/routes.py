@@ -1,8 +1,6 @@
 """Defines the REST routes for a cluster's notices and protections, and registers the templates that
 display them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from pathlib import Path
 from typing import Annotated, Final

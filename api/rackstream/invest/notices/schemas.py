@@ -1,7 +1,5 @@
 """Defines the JSON models of notices and protections, for the REST API and for `--json`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Literal
 

@@ -1,7 +1,5 @@
 """Tells investors if the supplier of an offered cluster is also one of its officers."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from rackstream.chain.contracts import ClusterShare

@@ -1,7 +1,5 @@
 """Sums up a troubled cluster: how far it is on the way to a sale, and who would get the price."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from enum import IntEnum

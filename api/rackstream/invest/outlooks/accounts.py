@@ -1,7 +1,5 @@
 """The company's monthly accounts as JSON fields and as CSV, alike for plan and actual."""
 
-from __future__ import annotations
-
 import csv
 import io
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Takes future rent out of an outlook if the cluster has already received it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 

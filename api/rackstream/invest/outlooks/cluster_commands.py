@@ -1,7 +1,5 @@
 """Defines `rackstream cluster list` and `view`, which show prices, notices and outlooks too."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from rackstream.kit.cli.options import cluster_argument

@@ -1,7 +1,5 @@
 """Shows the list of clusters, and one cluster, at a terminal."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Iterator, Sequence

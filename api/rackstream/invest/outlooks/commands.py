@@ -1,7 +1,5 @@
 """Defines `rackstream cluster outlook` and `sensitivity`, which project a cluster's payouts."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from itertools import count, repeat

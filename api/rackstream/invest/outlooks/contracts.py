@@ -1,7 +1,5 @@
 """Sorts a cluster's future rent into money that its payers can get back, and money they cannot."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 

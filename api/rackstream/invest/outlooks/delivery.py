@@ -1,7 +1,5 @@
 """Compares an issuer's published forecast with what the cluster has delivered."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from fractions import Fraction
 from typing import Final

@@ -1,7 +1,5 @@
 """Turns the ledger's estimate into the assumptions of an outlook."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from fractions import Fraction

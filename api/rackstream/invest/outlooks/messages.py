@@ -1,7 +1,5 @@
 """Formats the table rows of a cluster's outlook and income sources, for pages and commands."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Lists what an investor must know about a cluster before signing, on pages and in commands."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from rackstream.chain.plan import Party

@@ -4,8 +4,6 @@ A live cluster's outlook is based on the ledger's estimate and its debt. Until i
 the outlook is based on the issuer's forecast.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace

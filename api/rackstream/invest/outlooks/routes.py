@@ -1,7 +1,5 @@
 """The REST routes for a cluster's outlook and income sources, and the pages' outlook section."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Defines the JSON models of a cluster's outlook and of its payers."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from pydantic import Field

@@ -1,7 +1,5 @@
 """Computes one case of an outlook for each pair of a rent and a utilisation."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final

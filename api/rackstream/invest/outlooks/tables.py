@@ -1,7 +1,5 @@
 """Formats a cluster's outlook and its payers as tables for the terminal."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from rackstream.domain.formatting import dollars

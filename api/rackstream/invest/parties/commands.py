@@ -1,7 +1,5 @@
 """Defines `rackstream cluster parties` and `introduce`."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import click

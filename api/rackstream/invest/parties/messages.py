@@ -1,7 +1,5 @@
 """Words for the parties behind a cluster, shared by pages and the terminal."""
 
-from __future__ import annotations
-
 from rackstream.domain.formatting import cents, percent
 from rackstream.invest.parties.reader import Party
 from rackstream.invest.parties.records import Record

@@ -1,7 +1,5 @@
 """Tells whether two names would look alike to a reader."""
 
-from __future__ import annotations
-
 import unicodedata
 from functools import lru_cache
 from typing import Final

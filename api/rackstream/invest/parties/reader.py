@@ -1,7 +1,5 @@
 """Reads who holds a cluster's roles, with their own words and the operator's record."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final

@@ -1,7 +1,5 @@
 """Adds up what an operator's clusters did while it was in the role."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Sequence

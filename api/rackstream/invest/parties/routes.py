@@ -1,7 +1,5 @@
 """The REST route for the parties behind a cluster."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Final
 

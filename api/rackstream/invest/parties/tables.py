@@ -1,7 +1,5 @@
 """Builds the tables that `rackstream cluster parties` prints."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from rich.text import Text

@@ -1,7 +1,5 @@
 """Reads an account's shares, subscriptions, loans, offers, leases and bids in all clusters."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import nullcontext

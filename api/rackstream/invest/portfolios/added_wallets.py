@@ -1,7 +1,5 @@
 """Tells an investor of wallets that were admitted as theirs. A false recovery needs one."""
 
-from __future__ import annotations
-
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Attestation
 from rackstream.domain.errors import Unavailable

@@ -1,7 +1,5 @@
 """Fits a cluster's notices to one reader, who is offered only the orders that it may send."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 

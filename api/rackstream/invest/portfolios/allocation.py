@@ -7,8 +7,6 @@
 3. A cluster drops out when its offers run out, or when it reaches a holding limit or a cap.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Plans an account's whole claim: income, proceeds, loan payments, refunds and losing bids."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final

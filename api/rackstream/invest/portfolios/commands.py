@@ -1,7 +1,5 @@
 """Defines `rackstream portfolio`, which shows an account's holdings and buys across clusters."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path

@@ -6,8 +6,6 @@ contract's own figures, to detect a node that lacks old events.
 The stream is replayed once for all holders. A holder's income then needs only its own events.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence

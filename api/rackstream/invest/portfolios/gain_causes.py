@@ -1,7 +1,5 @@
 """Explains a portfolio's gain in one line, such as "$9,980 earned − $4,277 depreciation = …"."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Indexes the clusters in which each account subscribed, lent or bid, for fast portfolios."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass, field

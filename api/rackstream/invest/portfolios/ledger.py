@@ -1,7 +1,5 @@
 """Lists an account's trades, subscriptions, refunds and loans to clusters, based on events."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """Finds what a lost wallet holds in each cluster, and who must act next to recover it."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Lists the notices about a wallet, and about the clusters in which the wallet has a stake."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence

@@ -5,8 +5,6 @@ the same purchase is requested again, the planner finds the earlier trades by th
 only the remaining ones. The tag is on chain, so this works from any machine, at any later time.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -9,8 +9,6 @@ A refund that has reached the account is neither invested nor withdrawn. `holdin
 what shares are worth, and how transfers count.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, fields, replace

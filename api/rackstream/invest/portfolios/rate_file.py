@@ -1,7 +1,5 @@
 """Reads daily exchange rates from a file of ECB reference rates or of an exchange's candles."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import replace

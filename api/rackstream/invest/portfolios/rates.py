@@ -1,7 +1,5 @@
 """Converts dollars to other currencies at daily exchange rates. All arithmetic is exact."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from datetime import date, timedelta

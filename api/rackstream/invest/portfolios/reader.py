@@ -1,7 +1,5 @@
 """Reads a portfolio's positions, and its concentration by operator, region and GPU model."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping

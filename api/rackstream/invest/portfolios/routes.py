@@ -1,7 +1,5 @@
 """Defines routes for an account's positions, claims and notices, and for multi-cluster buying."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 from http import HTTPStatus

@@ -1,7 +1,5 @@
 """JSON models of positions, valuations and purchase plans, for the REST API and for `--json`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import date
 

@@ -1,7 +1,5 @@
 """Shows what an account can claim and how fast that grows, once or as a running counter."""
 
-from __future__ import annotations
-
 import asyncio
 import signal
 import threading

@@ -1,7 +1,5 @@
 """Shows at a terminal what an account owns, and what that is worth."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """An account's stablecoin balance, and its open offers to buy or sell shares."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import groupby

@@ -1,7 +1,5 @@
 """Works out what a visitor can borrow, and from which offer. A new loan repays the present one."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass

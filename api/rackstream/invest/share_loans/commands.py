@@ -1,7 +1,5 @@
 """Defines the command `rackstream share-loan`, which manages loans with shares as collateral."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import click

@@ -1,7 +1,5 @@
 """Defines the typed wrapper for the ShareLoans contract."""
 
-from __future__ import annotations
-
 from enum import IntEnum
 from typing import Final, NamedTuple
 

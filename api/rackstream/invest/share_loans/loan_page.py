@@ -1,7 +1,5 @@
 """Derives what a loan's page shows: the visitor's orders, the auction's course and the history."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime

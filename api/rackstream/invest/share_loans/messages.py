@@ -1,7 +1,5 @@
 """User-facing sentences about loans against shares, including the contract's errors."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Defines the pages, wallet routes and REST routes for loans against shares."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping
 from functools import partial

@@ -1,7 +1,5 @@
 """JSON models of loans against shares, for the REST API and for `--json`."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from pydantic import Field

@@ -1,7 +1,5 @@
 """Sums up the collateral that others have bought, for the borrower's notice and the loan's page."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple

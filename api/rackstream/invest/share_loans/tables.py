@@ -1,7 +1,5 @@
 """Builds tables of loan offers, loans against shares, and their collateral."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Final
 

@@ -10,8 +10,6 @@
 Anybody can create many loans, so these tasks stop once half of the daily gas budget is spent.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from rackstream.base.concurrency import map_concurrently

@@ -4,8 +4,6 @@ The exit status is 0 on success, and 2 for invalid settings or arguments. It is 
 cannot be read or the holder is unknown.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections.abc import Awaitable, Callable, Mapping

@@ -6,8 +6,6 @@
 4. Write the summary. So a folder with a summary is complete.
 """
 
-from __future__ import annotations
-
 import csv
 import io
 from collections import defaultdict

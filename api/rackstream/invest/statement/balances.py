@@ -1,7 +1,5 @@
 """Sums up a statement, so that an accountant can reconcile it with the one before."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from typing import Final

@@ -8,8 +8,6 @@ All figures are differences of running totals, so each month closes as the next 
     closing unclaimed = opening unclaimed + earned − claimed
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from operator import sub
 from typing import NamedTuple, Self

@@ -1,7 +1,5 @@
 """Reads a cluster's months once, for the statements of all its holders."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from itertools import accumulate, pairwise

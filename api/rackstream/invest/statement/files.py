@@ -4,8 +4,6 @@ Each table gets its own CSV file, because summing across tables would count mone
 Untrusted text stays text, even if it begins like a formula.
 """
 
-from __future__ import annotations
-
 import csv
 import io
 import json

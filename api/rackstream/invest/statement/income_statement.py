@@ -8,8 +8,6 @@ earnings between two midnights. Each total is rounded down as in the contract, s
 the contract's total exactly.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import date, datetime, timedelta

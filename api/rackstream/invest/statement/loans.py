@@ -1,7 +1,5 @@
 """Reads what loans to clusters paid to a lender, as interest and principal, and their transfers."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from typing import Final
 

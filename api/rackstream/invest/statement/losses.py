@@ -1,7 +1,5 @@
 """Reads the capital that a holder lost in a period: in retired clusters, and as advances."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from rackstream.chain.views import Block

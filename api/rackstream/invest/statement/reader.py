@@ -11,8 +11,6 @@
 All contract state is read as of one block, so no archive node is needed.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, replace

@@ -9,8 +9,6 @@
 The income of a loan wallet is in the share's events, which `reader.py` reads.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import Final
 

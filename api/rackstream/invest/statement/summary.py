@@ -4,8 +4,6 @@ Amounts are in whole cents that add up. Along a row, the running total is rounde
 line "Rounding" has the cents that are left over.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import date

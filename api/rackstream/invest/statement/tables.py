@@ -1,7 +1,5 @@
 """Lays out a statement's tables, which all file formats share."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import fields
 from decimal import Decimal

@@ -5,8 +5,6 @@ stays text, even if it begins like a formula. Functions import openpyxl, because
 not need it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from datetime import date, datetime

@@ -1,7 +1,5 @@
 """Tells buyers and sellers about the accrued income that goes with a share."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from rackstream.domain.formatting import CENT, UNIT, cents, utc

@@ -3,8 +3,6 @@
 Portfolios value shares by the same balance sheet, so a trader learns of a write-down beforehand.
 """
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass, replace
 from typing import Final

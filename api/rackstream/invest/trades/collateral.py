@@ -1,7 +1,5 @@
 """Finds the collateral of loans against shares that is for sale. It competes with sell offers."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final

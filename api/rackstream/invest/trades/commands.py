@@ -1,7 +1,5 @@
 """Defines the command `rackstream trade`, which buys and sells shares and manages offers."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Final, TypedDict, Unpack

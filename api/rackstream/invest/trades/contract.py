@@ -1,7 +1,5 @@
 """Provides a typed wrapper for the ShareMarket contract."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from rackstream.chain.contracts import ZERO_ADDRESS, Contract

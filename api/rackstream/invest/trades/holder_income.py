@@ -6,8 +6,6 @@ days can contain no monthly invoice, or two, or a year's rent. The income is the
 the ledger's estimate for 30 days, less running costs, loan payments and the reserve's part.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

@@ -4,8 +4,6 @@ Since contract release 0.9.0, such an offer lapses when an auction of its cluste
 market emits no event for that, and still counts the offer's remainder.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from rackstream.chain.batches import read_each

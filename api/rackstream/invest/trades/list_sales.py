@@ -1,7 +1,5 @@
 """Compares a list of allocations with a seller's private offers: who has paid, and who has not."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace

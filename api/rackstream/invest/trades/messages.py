@@ -1,7 +1,5 @@
 """Builds user-facing sentences about trades: summaries, price warnings and refusals."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from typing import Final

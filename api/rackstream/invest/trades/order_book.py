@@ -1,7 +1,5 @@
 """Lays out a cluster's offers and its collateral for sale as one order book."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

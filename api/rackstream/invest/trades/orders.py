@@ -1,7 +1,5 @@
 """Defines market orders, which buy or sell shares immediately at the best offered prices."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterable, Awaitable, Callable, Iterable, Sequence
 from dataclasses import dataclass
 

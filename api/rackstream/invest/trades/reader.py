@@ -1,7 +1,5 @@
 """Reads offers of shares and their trades from the ShareMarket's events."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import AsyncIterator, Iterable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Defines the routes of offers and trades. For pages, see `host/web/market_pages.py`."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """JSON models of offers and trades, for the REST API and for `--json`."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from pydantic import Field

@@ -1,7 +1,5 @@
 """Formats offers and trades as tables."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 
 from rackstream.domain.formatting import cents, duration, percent, price, shares, utc

@@ -8,8 +8,6 @@
    life. It ignores the cluster's reserve and the hardware's resale value.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Builds readable messages for the errors that a user can act on."""
 
-from __future__ import annotations
-
 import errno
 import sys
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Converts values to the JSON that commands print with `--json`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import fields, is_dataclass
 from enum import Enum

@@ -1,7 +1,5 @@
 """The requirements that a CLI command declares, such as a signer. Its `Run` provides them."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Literal
 

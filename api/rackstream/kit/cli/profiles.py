@@ -3,8 +3,6 @@
 The file is readable only by the user, because node URLs often contain access keys.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Lays out an order's review for one screen of a terminal. Risks are never left out."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from rich.text import Text

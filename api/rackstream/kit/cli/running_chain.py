@@ -1,8 +1,6 @@
 """Finds the local chain that runs for the current folder. Commands, the library, the console and
 ape's scripts all search here, and only if they would otherwise have no deployment."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Writes a plan as a batch file that Safe's Transaction Builder imports."""
 
-from __future__ import annotations
-
 import json
 import time
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Lets every command take the symbol of a cluster in place of its id."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Puts Anvil, the local chain, on `PATH`."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Default settings for ape in folders without an `ape-config.yaml`, the same as in a checkout."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from rackstream.base.files.presence import is_file

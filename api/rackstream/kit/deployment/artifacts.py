@@ -4,8 +4,6 @@ Local chains get `current()`. Contracts that are already deployed are called wit
 their own release.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from functools import cache

@@ -13,8 +13,6 @@ A contract is stale if its source or imports changed since this module last comp
 something else has written to the cache since then, all contracts count as stale.
 """
 
-from __future__ import annotations
-
 import fcntl
 import hashlib
 import json

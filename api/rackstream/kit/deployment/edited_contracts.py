@@ -9,8 +9,6 @@ A file whose code is unchanged is compiled with the comments of the release. New
 change the metadata's hash, which some contracts compare or derive addresses from.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import sys

@@ -1,7 +1,5 @@
 """Adapts ape's network, accounts and errors to Rackstream's own types."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Finds the repository's files that are installed with the package, such as Solidity sources."""
 
-from __future__ import annotations
-
 from importlib.metadata import files
 from pathlib import Path
 

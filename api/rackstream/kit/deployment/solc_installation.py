@@ -1,7 +1,5 @@
 """Gives the Solidity compiler to py-solc-x, through which ape compiles."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
 from pathlib import Path

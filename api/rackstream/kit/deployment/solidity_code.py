@@ -4,8 +4,6 @@ The compiler appends metadata to each contract: a hash of its sources, comments 
 corrected comment gives other bytes, although the instructions are the same.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

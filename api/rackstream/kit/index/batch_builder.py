@@ -5,8 +5,6 @@
 3. Replay the events (`domain/revenue/stream/share_replay.py`), and record each block's state.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cache

@@ -6,8 +6,6 @@
 Several processes can share a database. Only one writes; if the writer exits, another takes over.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress

@@ -8,8 +8,6 @@ The index has only final blocks, so it lags behind the node. The contracts are t
 the index's last block. That block is recent enough that no archive node is needed.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections import deque

@@ -12,8 +12,6 @@
 If the chain is reorganised while a range is being read, that range is not stored.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Final

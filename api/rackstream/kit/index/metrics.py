@@ -1,7 +1,5 @@
 """Defines the index's metrics for Prometheus."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from rackstream.kit.service.metrics import ServiceMetrics

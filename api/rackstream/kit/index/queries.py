@@ -5,8 +5,6 @@ pages: pass a page's `next` to get the following page. All pages of a list of ho
 block, so that a trade between two requests cannot hide a holder or list one twice.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager, nullcontext

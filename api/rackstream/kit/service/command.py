@@ -1,7 +1,5 @@
 """The start of a service: its `--help`, its settings, its clock and its exit status."""
 
-from __future__ import annotations
-
 from argparse import ArgumentParser, RawDescriptionHelpFormatter
 from collections.abc import Callable, Iterator
 from enum import Enum

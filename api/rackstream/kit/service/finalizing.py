@@ -5,8 +5,6 @@ could happen when absent reporters catch up, and would cost the supplier its esc
 await acceptance, catching up stops at the test's last hour, and a passed test is recorded first.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Final
 

@@ -4,8 +4,6 @@ While a service is healthy, these checks do not call the chain's node. They run 
 providers charge for each request.
 """
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 from pathlib import Path

@@ -5,8 +5,6 @@
    database is not a crash: the loop waits and tries again.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Final

@@ -1,7 +1,5 @@
 """Defines the Prometheus metrics that all services have."""
 
-from __future__ import annotations
-
 import math
 from abc import ABC, abstractmethod
 from collections.abc import Collection, Iterator, Sequence

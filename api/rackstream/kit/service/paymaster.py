@@ -8,8 +8,6 @@ Only step 3 limits the cost. Step 2 cannot, because a smart account may ignore t
 given and run any other code.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from hashlib import sha256

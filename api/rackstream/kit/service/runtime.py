@@ -4,8 +4,6 @@
 2. Background loops watch the service's health, its chain nodes and its account's gas balance.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import AbstractAsyncContextManager, nullcontext, suppress

@@ -1,7 +1,5 @@
 """The web server's client for the public routes of `rackstream admissions`."""
 
-from __future__ import annotations
-
 import json
 
 import httpx

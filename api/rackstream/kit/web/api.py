@@ -4,8 +4,6 @@ An answer's ETag is a hash of its body. A client that sends the ETag in `If-None
 empty 304 response while the answer is unchanged. A new final block changes the answer.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine
 from hashlib import sha256
 from http import HTTPStatus

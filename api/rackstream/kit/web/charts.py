@@ -3,8 +3,6 @@
 Colours come from the stylesheet. This module must escape all text, because templates do not.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from decimal import Decimal

@@ -7,8 +7,6 @@ that id as `Last-Event-ID`. Any server can then tell from the digest whether the
 and sends it only if so. An idle stream sends a comment every HEARTBEAT_SECONDS, as a sign of life.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
 from hashlib import sha256

@@ -4,8 +4,6 @@ A comma before three digits is a thousands separator. Only `parse_price` rejects
 ambiguous. All parsers raise Malformed for invalid input.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Formats figures for the web pages. All times are in UTC."""
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, date, datetime
 from fractions import Fraction

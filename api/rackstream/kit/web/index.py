@@ -1,7 +1,5 @@
 """Gives routes access to the index of past events. Only a server with a database has the index."""
 
-from __future__ import annotations
-
 from http import HTTPStatus
 
 from starlette.exceptions import HTTPException

@@ -1,7 +1,5 @@
 """The frame of a chart: its SVG element, its axes, and the values that it gives when pointed at."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterable, Sequence
 from html import escape

@@ -1,7 +1,5 @@
 """Declares a feature's routes: pages, wallet routes and its part of the REST API."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Mapping
 from functools import cached_property

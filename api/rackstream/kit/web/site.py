@@ -1,7 +1,5 @@
 """The context of a route: the platform, the readers that all visitors share, and templates."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from http import HTTPStatus
 from pathlib import Path

@@ -4,8 +4,6 @@ The server has no key and sends no transactions. It simulates each transaction f
 page can explain a failure before the wallet opens.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine, Iterator, Sequence
 from contextlib import contextmanager, suppress

@@ -1,7 +1,5 @@
 """Runs commands with ape's network and accounts, for the library and the console."""
 
-from __future__ import annotations
-
 import atexit
 import os
 import shutil

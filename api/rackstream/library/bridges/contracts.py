@@ -1,7 +1,5 @@
 """Finds a deployed contract's address and ABI, for programs that call it with web3 or ape."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from rackstream.chain.contract_releases import AbiEntry

@@ -1,7 +1,5 @@
 """A `Web3` whose exceptions name the contracts' errors. web3 itself shows only their bytes."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from web3 import Web3

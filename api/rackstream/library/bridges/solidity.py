@@ -1,7 +1,5 @@
 """Tells a Solidity compiler where Rackstream's interfaces are."""
 
-from __future__ import annotations
-
 from rackstream.kit.deployment.shipped_files import shipped_root
 
 

@@ -1,7 +1,5 @@
 """Creates a web3 provider that trusts the same certificates as the library's other connections."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import httpx

@@ -1,7 +1,5 @@
 """Checks the arguments with which `create_cluster` raises money."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Casts the parties of a cluster file's offering and loans, for `create_cluster(file=…)`."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Final

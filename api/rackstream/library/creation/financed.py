@@ -1,7 +1,5 @@
 """The order behind `create_cluster(share_price=…)`. One confirmation covers the whole deal."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final

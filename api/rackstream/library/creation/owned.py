@@ -3,8 +3,6 @@
 On a local system, test accounts play the other parties. Elsewhere, each party makes the same call.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """A cluster's days, with their GPU time and money. Backtests and simulations both return them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from rackstream.base.schemas import BigInteger, Row

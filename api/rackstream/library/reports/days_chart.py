@@ -1,7 +1,5 @@
 """Draws a backtest or a simulation: each day's GPU time above, and where its income went below."""
 
-from __future__ import annotations
-
 import sys
 from base64 import b64encode
 from collections.abc import Callable, Sequence

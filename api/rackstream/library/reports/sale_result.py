@@ -1,7 +1,5 @@
 """The result of `sell_cluster`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import datetime, timedelta
 from typing import Any, Final

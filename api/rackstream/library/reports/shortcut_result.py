@@ -1,7 +1,5 @@
 """The base of the results of shortcuts, which act at once."""
 
-from __future__ import annotations
-
 from typing import NoReturn
 
 from rackstream.base.schemas import Row

@@ -4,8 +4,6 @@ The event loop runs only while the caller waits for it. So a paused command does
 caller resumes it, and no transaction is ever sent in the background.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import weakref

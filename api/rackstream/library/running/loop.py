@@ -8,8 +8,6 @@ finalizer here does any work:
 - A dropped order only notes its command. The next call on any connection cancels it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import atexit
 import os

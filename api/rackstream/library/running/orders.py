@@ -1,7 +1,5 @@
 """Defines orders, which are plans that a program can inspect before sending them."""
 
-from __future__ import annotations
-
 import threading
 import time
 import weakref

@@ -1,7 +1,5 @@
 """Calls the commands' functions for the library, and returns their results or unsent orders."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sized
 from contextlib import closing, contextmanager
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Finds the officers of a local chain whose keys are public."""
 
-from __future__ import annotations
-
 from rackstream.base.keys import WELL_KNOWN_ACCOUNTS
 from rackstream.chain import roles
 from rackstream.chain.platform import Platform

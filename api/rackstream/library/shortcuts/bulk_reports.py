@@ -5,8 +5,6 @@ one transaction per report, most of the time would go to overhead. So each trans
 throwaway contract, whose constructor posts a whole day's reports to the oracle.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final

@@ -1,7 +1,5 @@
 """Runs a cluster's business on a local chain. One block reports, pays and distributes one day."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from fractions import Fraction

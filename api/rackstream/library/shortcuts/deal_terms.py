@@ -1,7 +1,5 @@
 """The equity and debt that buy a cluster's hardware on a local chain."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final

@@ -1,7 +1,5 @@
 """Counts the hours that become downtime when a shortcut moves the clock, so that it can say so."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 

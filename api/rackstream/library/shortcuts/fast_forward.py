@@ -4,8 +4,6 @@ The reporter's clock is the newest block. So it never sees an hour that has ende
 and never posts one of its own. It keeps running, and indexes the reports as they come.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import threading

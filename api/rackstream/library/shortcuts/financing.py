@@ -8,8 +8,6 @@
 Each stage reads the chain first, so the same call continues after an interruption.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace

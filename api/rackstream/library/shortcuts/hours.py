@@ -8,8 +8,6 @@ Nothing is remembered between two hours: each has its own sequence numbers, and 
 start at zero. So any connection can report the next hour, also after a restart.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress

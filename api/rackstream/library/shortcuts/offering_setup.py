@@ -1,7 +1,5 @@
 """Opens an offering on a local chain. The library, the demo and the scenarios all use it."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Mapping
 from functools import partial

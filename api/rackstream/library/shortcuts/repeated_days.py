@@ -3,8 +3,6 @@
 The day is read back from the chain, so any connection can repeat it, also after a restart.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from fractions import Fraction

@@ -1,7 +1,5 @@
 """Acts for every party of a deal on a local chain, with the planners of the real commands."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, replace
 from enum import IntEnum

@@ -1,7 +1,5 @@
 """Reads what a completed sale took, and what it cost lenders and operator."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from rackstream.chain.platform import Platform

@@ -4,8 +4,6 @@ An auction fails if no bid reaches its floor, and the next floor is then a quart
 is a way to open auctions, and their number. Each route has a lowest price.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import chain

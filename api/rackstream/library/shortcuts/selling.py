@@ -9,8 +9,6 @@ A cluster without an offering has no auction: its issuer retires it, and the buy
 holders. Each stage reads the chain first, so the same call continues after an interruption.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Turns the arguments of `simulate` into checked values for each day."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from fractions import Fraction

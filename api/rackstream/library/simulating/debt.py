@@ -1,7 +1,5 @@
 """Follows a cluster's loans through the days of a simulation."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Writes a program's assumptions for an outlook as a person would type them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from rackstream.domain.errors import InvalidInput

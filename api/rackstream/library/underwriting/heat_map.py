@@ -1,7 +1,5 @@
 """Draws the holders' return for each rent and utilisation, and marks defaults and losses."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, Final

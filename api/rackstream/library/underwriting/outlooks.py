@@ -1,7 +1,5 @@
 """Defines `rackstream.outlook` and `rackstream.sensitivity`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from pathlib import Path
 

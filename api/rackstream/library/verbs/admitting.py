@@ -1,7 +1,5 @@
 """The library's order that admits investors."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from rackstream.base.tables.layout import Layout

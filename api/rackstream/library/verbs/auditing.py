@@ -1,7 +1,5 @@
 """The library's verb that audits a platform."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The library's order that imports a cluster's income from a file."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from rackstream.base.tables.layout import Layout

@@ -1,7 +1,5 @@
 """The library's orders for investors, lenders and lessees. Planning one sends nothing."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from decimal import Decimal
 from typing import Final, Literal

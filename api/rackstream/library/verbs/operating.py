@@ -1,7 +1,5 @@
 """The library's orders that create a cluster, lease out its GPUs, and handle its income."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, replace
 from functools import partial

@@ -1,7 +1,5 @@
 """The library's verbs for revenue that is paid in advance."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from rackstream.domain.revenue.prepayments import MAX_DAYS

@@ -1,7 +1,5 @@
 """The library's verbs that only read."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from contextlib import nullcontext
 from dataclasses import replace

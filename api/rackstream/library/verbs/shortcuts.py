@@ -1,7 +1,5 @@
 """The library's verbs that work only on chain 31337 with test money. They act at once."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Final, Unpack, overload

@@ -1,7 +1,5 @@
 """Reads an account's income statement for the library, and tabulates it by month."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime

@@ -13,8 +13,6 @@ There are two one-off subcommands. `rackstream agent manifest` writes the list o
 (`gpu_manifest.py`), and `rackstream agent check` looks for problems (`preflight.py`).
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 import shlex

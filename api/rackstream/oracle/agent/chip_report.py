@@ -3,8 +3,6 @@
 The module runs in a separate process, because a call to a broken GPU can hang.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 from base64 import b64encode

@@ -1,7 +1,5 @@
 """Asks GPU chips to sign a nonce. It uses NVIDIA's tool `nvattest`, or simulated chips."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

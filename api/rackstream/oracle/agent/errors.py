@@ -1,7 +1,5 @@
 """Defines the errors that only the agent raises."""
 
-from __future__ import annotations
-
 from rackstream.domain.errors import ConfigurationError, RackstreamError, Unavailable
 
 

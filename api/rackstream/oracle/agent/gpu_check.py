@@ -1,7 +1,5 @@
 """The part of `rackstream agent check` that reads the GPUs, and judges them as the agent does."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Iterator, Sequence

@@ -3,8 +3,6 @@
 Unknown lines are rejected, because the tool that wrote the file may have printed an error in it.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Final

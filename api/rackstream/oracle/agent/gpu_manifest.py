@@ -1,7 +1,5 @@
 """Defines `rackstream agent manifest`, which writes `gpus.json`, a cluster's public GPU list."""
 
-from __future__ import annotations
-
 from argparse import ArgumentParser, ArgumentTypeError, Namespace
 from datetime import UTC, datetime
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Serves the agent's health endpoints, `/livez` and `/readyz`, over HTTP."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING

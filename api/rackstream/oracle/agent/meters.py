@@ -1,7 +1,5 @@
 """Builds the meter that an agent's settings ask for."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from rackstream.base.settings import AgentSettings, SourceKind

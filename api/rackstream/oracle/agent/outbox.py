@@ -12,8 +12,6 @@ The file is an SQLite database in WAL mode, flushed to disk at every commit. It 
 - A file belongs to one agent, cluster, chain and oracle, and cannot be used for another.
 """
 
-from __future__ import annotations
-
 import os
 import sqlite3
 from collections.abc import Callable, Iterator, Sequence

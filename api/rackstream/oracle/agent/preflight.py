@@ -4,8 +4,6 @@ It reads the GPUs, and asks each reporter which GPUs are registered. It neither 
 stores anything.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Iterable, Iterator, Set
 from dataclasses import dataclass
 from email.utils import parsedate_to_datetime

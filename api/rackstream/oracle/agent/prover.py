@@ -8,8 +8,6 @@
 The prover also catches up on the previous two hours. Sampling continues even if proving fails.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import Counter

@@ -4,8 +4,6 @@ Holders pay for the posted watts. So the route checks a token, and refuses every
 that the operator visits could otherwise post to this machine.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hmac
 from http import HTTPStatus

@@ -5,8 +5,6 @@ Its `throughMs` declares that no more samples up to that time will follow. Repor
 declaration at the end of each epoch, so even an epoch without samples gets an empty batch.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from bisect import bisect_left

@@ -21,8 +21,6 @@ The agents of a large cluster all sample at the same moment. To spread the load,
 duration (`spreadMs`). Each agent delays its new batches by a random fraction of that duration.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import random

@@ -13,8 +13,6 @@ A batch can be old, because the machine was offline, and the GPU may have been r
 Then only the samples from hours in which the GPU was not yet registered are removed.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Sequence, Set

@@ -8,8 +8,6 @@
 An `Archive` object can be pickled, so that other processes can read the files directly.
 """
 
-from __future__ import annotations
-
 import os
 from dataclasses import dataclass
 from hashlib import sha256

@@ -4,8 +4,6 @@ A file has all batches that the reporter held for the hour and the 300 s before 
 `is_used` marks the batches that went into the report. docs/reporter.md lists the columns.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from hashlib import sha256

@@ -1,7 +1,5 @@
 """Stores an archive in an S3-compatible bucket: `s3://BUCKET/PREFIX?endpoint=URL&region=NAME`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field

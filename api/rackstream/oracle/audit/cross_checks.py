@@ -1,7 +1,5 @@
 """Reads the final metrics and specifications that `domain/revenue/plausibility.py` compares."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any, NamedTuple
 

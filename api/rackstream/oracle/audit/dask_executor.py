@@ -1,7 +1,5 @@
 """Runs the audit's computations on a Dask cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from concurrent.futures import BrokenExecutor, CancelledError, Executor, Future
 from functools import partial

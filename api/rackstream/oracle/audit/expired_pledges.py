@@ -4,8 +4,6 @@ A pledge does not end by itself when it expires. The income stays assigned until
 released, which anybody can do after the expiry.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 

@@ -10,8 +10,6 @@
 If another contract made the call, its calldata is hidden, and only events can name the payers.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import AsyncIterator, Mapping, Sequence

@@ -12,8 +12,6 @@
 Everything is read from events, calldata and current state, so no archive node is needed.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from fractions import Fraction

@@ -1,8 +1,6 @@
 """Finds who paid a release of prepaid revenue, and for which hours. The waterfall's event names
 only the Prepayments contract, but its reference leads to both."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from rackstream.chain.contracts import DecodedEvent

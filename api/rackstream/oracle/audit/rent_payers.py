@@ -5,8 +5,6 @@ no hours, so it is a one-off. Both are attributed to the original lessee, even i
 later passed to another account.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from rackstream.chain.client import ChainClient

@@ -9,8 +9,6 @@ time that was busy but not billed, and for income from related parties.
   (`contracts/registry/interfaces/IRelatedParties.sol`).
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import AsyncIterator, Iterable, Sequence
 from dataclasses import replace

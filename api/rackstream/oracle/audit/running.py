@@ -1,7 +1,5 @@
 """Runs an audit with connections of its own, for the command and for the library."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from concurrent.futures import Executor
 from contextlib import suppress

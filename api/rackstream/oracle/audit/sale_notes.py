@@ -4,8 +4,6 @@ A Safe's transaction can be relayed by anybody, who can add calldata that its ow
 forged note repeats the call, so calls and payments no longer match, and no note is accepted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from rackstream.chain.contracts import DecodedEvent

@@ -1,7 +1,5 @@
 """Finds the contracts that sell a cluster's GPUs and distribute the proceeds."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from rackstream.chain.contracts import ZERO_ADDRESS, Contract

@@ -1,7 +1,5 @@
 """Compares the GPU manifests of a platform's open clusters, for reporters and for the audit."""
 
-from __future__ import annotations
-
 import asyncio
 from array import array
 from collections import Counter, defaultdict

@@ -8,8 +8,6 @@
 Events only show where to look. Amounts are read from the contracts' state.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass

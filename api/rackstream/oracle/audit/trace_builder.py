@@ -1,7 +1,5 @@
 """Builds a payment trace step by step."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from fractions import Fraction
 

@@ -11,8 +11,6 @@
    has several payments in the batch, the settler's calldata shows which credit is this payment's.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from fractions import Fraction
 from typing import NamedTuple

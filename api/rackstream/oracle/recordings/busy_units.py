@@ -5,8 +5,6 @@ The name does not tell: DCGM 4.6 reports percent under `…_RATIO`, and some col
 ratio. A series of only 0 and 1 fits both units, and follows the other series of its name.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterator
 from enum import Enum, auto

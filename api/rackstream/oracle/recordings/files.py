@@ -1,7 +1,5 @@
 """Reads trace files (see `rackstream.base.tables`)."""
 
-from __future__ import annotations
-
 import json
 from array import array
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Parses the cells of a GPU trace."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from rackstream.base.tables.header import bad_cell

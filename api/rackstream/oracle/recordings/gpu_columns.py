@@ -1,7 +1,5 @@
 """Decides which columns of a wide table are GPUs, and which belong to the same GPU."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """One GPU's rows of a trace, and how they are put into the order of time."""
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Collection
 from datetime import UTC, datetime

@@ -3,8 +3,6 @@
 The agent, the backtest and the readers of saved telemetry all take them from here.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Mapping
 from decimal import Decimal

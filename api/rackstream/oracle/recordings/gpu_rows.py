@@ -1,7 +1,5 @@
 """Reads GPU samples from a table that has either one sample per row or one column per GPU."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping

@@ -11,8 +11,6 @@ Rows may be in any order. Each container in the trace counts as one GPU. The ste
    300 s. Where samples were logged less often than that interval, each is repeated to fill its gap.
 """
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field

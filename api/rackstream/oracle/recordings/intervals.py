@@ -1,7 +1,5 @@
 """Finds a trace's sampling intervals, which decide whether a gap between samples is downtime."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Turns a GPU's means over a period into samples from which reporters compute those means."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from dataclasses import dataclass, replace

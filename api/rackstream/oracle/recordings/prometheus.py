@@ -1,7 +1,5 @@
 """Builds queries for Prometheus's HTTP API, and reads their answers."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field

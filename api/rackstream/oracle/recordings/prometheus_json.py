@@ -1,7 +1,5 @@
 """Converts a saved answer of Prometheus's `query_range` to the lines of a table."""
 
-from __future__ import annotations
-
 import json
 import math
 import re

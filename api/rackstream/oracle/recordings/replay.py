@@ -1,7 +1,5 @@
 """Replays a recorded trace as live telemetry, shifted in time, repeated and split among agents."""
 
-from __future__ import annotations
-
 from array import array
 from bisect import bisect_right
 from collections.abc import Iterator, Sequence

@@ -5,8 +5,6 @@ rejects the whole trace; the error names the row and the rule. Requests with equ
 file's order.
 """
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass

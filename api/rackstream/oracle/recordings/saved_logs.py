@@ -1,7 +1,5 @@
 """Turns telemetry as monitoring tools save it into the lines of a plain table."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from itertools import chain, islice
 

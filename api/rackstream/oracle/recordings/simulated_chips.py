@@ -3,8 +3,6 @@
 Their reports prove nothing: every key is derived from a name, so anybody can compute it.
 """
 
-from __future__ import annotations
-
 import hashlib
 import ssl
 from base64 import b64encode

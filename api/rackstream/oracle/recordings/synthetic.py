@@ -6,8 +6,6 @@ They are deterministic, labelled `self-made` wherever they are shown, and resemb
 - Requests come in bursts. Prompts have all lengths, and most responses are short.
 """
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import Iterable, Iterator
 from random import Random

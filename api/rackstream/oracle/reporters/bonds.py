@@ -1,7 +1,5 @@
 """Replays the reporter registry's events into its set of reporters and their bonds."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from copy import deepcopy
 from dataclasses import dataclass, field

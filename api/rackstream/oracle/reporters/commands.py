@@ -1,7 +1,5 @@
 """Defines the commands `rackstream reporter` and `rackstream dispute`."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Final

@@ -5,8 +5,6 @@
    the report was posted. Signatures are not counted: a report holds only the fastest ones.
 """
 
-from __future__ import annotations
-
 from calendar import monthrange, timegm
 from collections import defaultdict
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Formats and parses a cluster's hourly metrics as `name=number` text."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Builds the messages about reporters and disputes, and explains their contracts' errors."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 

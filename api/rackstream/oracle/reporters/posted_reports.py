@@ -1,7 +1,5 @@
 """Reads posted reports back from the chain: their Merkle root, calldata and signers."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import astuple
 from typing import Any

@@ -1,7 +1,5 @@
 """Reads reporters' operators, the reporter set, and disputes. Times are Unix seconds."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import IntEnum
 

@@ -1,8 +1,6 @@
 """The keeper finalises metrics whose dispute window has ended, if no reporter did. It also
 activates a scheduled set of reporters."""
 
-from __future__ import annotations
-
 from rackstream.chain.views import Block
 from rackstream.domain.types import ClusterId
 from rackstream.kit.service.finalizing import next_finalization

@@ -9,8 +9,6 @@
 5. The requested samples are included under the samples' root.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any, NamedTuple

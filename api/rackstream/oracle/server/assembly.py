@@ -1,7 +1,5 @@
 """Builds a reporter from its settings: keys, deployment record, archive and database."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final

@@ -1,7 +1,5 @@
 """Defines the errors that only a reporter raises."""
 
-from __future__ import annotations
-
 from rackstream.domain.errors import Conflict, InvalidInput, NotFound, Unavailable
 from rackstream.domain.formatting import utc
 

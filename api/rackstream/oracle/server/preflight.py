@@ -4,8 +4,6 @@ It changes nothing on chain or in the database. The chain is checked first, beca
 checks need it.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -5,8 +5,6 @@ gives each agent the reporter's answer. It has no key and stores nothing: an age
 answer keeps its batch and resends it. Queries and the chips' proofs are forwarded unchanged.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections import deque

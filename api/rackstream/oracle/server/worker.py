@@ -5,8 +5,6 @@ number of workers can run behind a load balancer, and each can be killed at any 
 itself owns and migrates the database.
 """
 
-from __future__ import annotations
-
 from fastapi import APIRouter, FastAPI, Response
 
 from rackstream.base.clock import Clock, SystemClock

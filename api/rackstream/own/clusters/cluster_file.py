@@ -7,8 +7,6 @@ If shares are offered before the hardware is bought, the file also has the secti
 For GPUs that already run, the section `owned` replaces `offering` (`deal/owned_terms.py`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path

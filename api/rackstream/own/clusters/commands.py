@@ -1,7 +1,5 @@
 """Defines the basic `rackstream cluster` commands. `cli/cluster.py` adds cross-feature ones."""
 
-from __future__ import annotations
-
 import sys
 from dataclasses import replace
 from datetime import UTC, datetime

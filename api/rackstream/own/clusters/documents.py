@@ -5,8 +5,6 @@ named after the cluster's id. A prospectus can also be in the top folder. Files 
 the chain are neither listed nor served.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable
 from contextlib import suppress

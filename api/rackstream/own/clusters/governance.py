@@ -3,8 +3,6 @@
 These contracts exist since release 0.4.0. For an older cluster, `governance_of` returns None.
 """
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass, replace
 from enum import IntEnum

@@ -1,7 +1,5 @@
 """Says by name which GPUs and keys come and go between two GPU manifests."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from types import MappingProxyType

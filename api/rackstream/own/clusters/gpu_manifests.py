@@ -1,7 +1,5 @@
 """Submits a cluster's GPU manifest to a reporter, which checks it and relays it to its peers."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Mapping, Sequence

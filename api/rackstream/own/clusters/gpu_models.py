@@ -7,8 +7,6 @@ The rents are more than defaults: `usual_rent_usd6` caps the revenue estimate of
 A new row, or another rent, changes the returns that their investors see.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from typing import Final

@@ -1,7 +1,5 @@
 """Describes the pay and the keys that are at stake when a cluster's operator changes."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from rackstream.chain import roles

@@ -1,7 +1,5 @@
 """Asks a reporter whether the chips in a GPU manifest already belong to another cluster."""
 
-from __future__ import annotations
-
 from typing import Final
 
 import httpx

@@ -1,7 +1,5 @@
 """Explains the errors of the contracts ClusterRegistry and RelatedParties to users."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

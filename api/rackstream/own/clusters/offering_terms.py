@@ -4,8 +4,6 @@
 depend on the current date.
 """
 
-from __future__ import annotations
-
 import dataclasses
 from bisect import bisect_left
 from collections.abc import Iterator, Mapping, Sequence

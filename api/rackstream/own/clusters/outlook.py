@@ -4,8 +4,6 @@ This forecast is called an outlook. The module builds outlooks for planned clust
 texts of all outlooks. `invest/outlooks` builds outlooks for existing clusters.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, fields, replace

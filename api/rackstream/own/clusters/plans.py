@@ -4,8 +4,6 @@ The issuer of an offered cluster is a contract, its Vehicle. Through the Vehicle
 the cluster live and changes its specification. Other actions need the officers' consent.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from rackstream.chain import deployments, roles

@@ -1,7 +1,5 @@
 """The operator's log of replaced GPUs: the old and the new UUID in each line, oldest first."""
 
-from __future__ import annotations
-
 import csv
 from collections import Counter
 from collections.abc import Sequence

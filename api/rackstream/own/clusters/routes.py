@@ -1,7 +1,5 @@
 """Defines the REST routes for clusters."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Final
 

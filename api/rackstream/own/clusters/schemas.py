@@ -1,7 +1,5 @@
 """Defines the JSON models of clusters, for the REST API and for `--json`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from pydantic import Field

@@ -1,7 +1,5 @@
 """Tells the parties of a cluster if another cluster lists its GPUs. It warns, and never refuses."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

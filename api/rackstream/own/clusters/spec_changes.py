@@ -1,7 +1,5 @@
 """Computes a change of a cluster's specification, such as after a broken GPU was replaced."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final

@@ -6,8 +6,6 @@ book batches. On such a platform, the keeper applies specifications even to clus
 and warns if many are still waiting.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from rackstream.chain.followed_events import FollowedEvents

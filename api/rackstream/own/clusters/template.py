@@ -1,7 +1,5 @@
 """Generates a commented cluster file as a starting point."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from datetime import date, timedelta

@@ -4,8 +4,6 @@ A file may instead use the contract's field name with an integer in the contract
 `tariffUsd6PerKwh = 92900`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from typing import Any, Final

@@ -4,8 +4,6 @@ Its price says nothing about a share's value. Any admitted investor can pay that
 keeps the shares once the cluster is live. Until then, the offering can be cancelled.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from rackstream.chain.contracts import At, Contract

@@ -1,7 +1,5 @@
 """Reads token prices and throughputs, which users can give in place of a rent."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from fractions import Fraction
 from typing import Final

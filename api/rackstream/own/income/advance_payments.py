@@ -1,7 +1,5 @@
 """Refuses a payment for the future that would be paid out at once, and says how to prepay it."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterable
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Describes whether a cluster's income matches its GPUs' work, as text and as JSON."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from pydantic import Field

@@ -1,7 +1,5 @@
 """Builds payments that stream to the holders for the days that they cover."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from rackstream.chain.plan import Step

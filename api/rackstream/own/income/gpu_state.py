@@ -1,7 +1,5 @@
 """Says whether a cluster's GPUs are up now."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from itertools import takewhile

@@ -1,7 +1,5 @@
 """What a payment is for: its days, and the inference that was sold."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from rackstream.base.option_names import switch

@@ -1,7 +1,5 @@
 """Reads the income of clusters and of accounts. Amounts are in 10⁻⁶ dollars."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from fractions import Fraction

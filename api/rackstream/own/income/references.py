@@ -8,8 +8,6 @@ Two kinds of payment go to two contracts, and are joined again here:
 | a prepayment whose period has begun | pays the earned part | deposits the rest |
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field, replace

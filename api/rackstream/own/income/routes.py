@@ -1,7 +1,5 @@
 """Defines the pages, wallet routes and REST routes for waterfalls, payouts and income."""
 
-from __future__ import annotations
-
 from datetime import UTC, date, datetime
 from pathlib import Path
 from typing import Annotated, Final

@@ -1,7 +1,5 @@
 """Defines the JSON models of waterfalls and portfolios, for the REST API and for `--json`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from datetime import date
 from typing import Literal

@@ -1,7 +1,5 @@
 """Reads who paid a cluster, how much its GPUs worked, and who holds its roles."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable, Mapping, Sequence

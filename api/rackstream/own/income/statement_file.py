@@ -1,7 +1,5 @@
 """Reads a statement of income earned off the platform: a table, or Vast.ai's earnings."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 from itertools import chain, islice

@@ -1,7 +1,5 @@
 """Describes a cluster's income status and the dates of its estimates, as text and as JSON."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import Final

@@ -1,7 +1,5 @@
 """Builds the terminal's tables of a cluster's specification and income, and of holdings."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from fractions import Fraction
 from itertools import groupby

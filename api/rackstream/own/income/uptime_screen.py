@@ -1,7 +1,5 @@
 """Shows at a terminal whether a cluster's GPUs are up, and how their last hours went."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from itertools import groupby, islice

@@ -4,8 +4,6 @@ The chain keeps totals of available and billable time, but busy time only for ea
 summaries show the last day, which takes equally long to read at any age of the cluster.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """Releases instalments on a local chain, as a keeper does on a real one."""
 
-from __future__ import annotations
-
 from rackstream.chain.plan import Plan, Step
 from rackstream.chain.platform import Platform
 from rackstream.chain.sending.plans import send_plan

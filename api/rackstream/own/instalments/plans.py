@@ -1,7 +1,5 @@
 """Plans the release of instalments, and says what a payer must know about them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from rackstream.chain.plan import Plan, Step

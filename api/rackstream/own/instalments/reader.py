@@ -1,7 +1,5 @@
 """Reads a cluster's instalments, and adds them to the description of its stream."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from fractions import Fraction
 

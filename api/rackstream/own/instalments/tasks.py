@@ -1,7 +1,5 @@
 """The keeper releases each instalment on time, unless a distribution does."""
 
-from __future__ import annotations
-
 from rackstream.chain.platform import Platform
 from rackstream.domain.types import DAY_SECONDS
 from rackstream.kit.tasks import Task

@@ -1,8 +1,6 @@
 """Defines `rackstream platform`, which manages the contracts, and `rackstream dev`, which has tools
 for test networks and contract development."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import click

@@ -1,8 +1,6 @@
 """Defines `rackstream platform deploy`. In a source checkout, it first compiles edited
 contracts."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any, Final
 

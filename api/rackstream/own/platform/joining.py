@@ -1,7 +1,5 @@
 """Finds a platform's services from its URL, and shows a new user who controls the platform."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import click

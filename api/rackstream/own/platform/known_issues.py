@@ -1,7 +1,5 @@
 """Tells whether a platform's contracts have the bugs that contract release 0.7.0 fixed."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from rackstream.chain.platform import Platform

@@ -1,7 +1,5 @@
 """Explains the role, pause, token and signature errors that many contracts share."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

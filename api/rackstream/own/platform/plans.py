@@ -1,7 +1,5 @@
 """Plans pauses of incoming money, and the minting of test dollars."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from rackstream.chain.contracts import Contract

@@ -1,7 +1,5 @@
 """Reads which of the platform's contracts are paused, and who holds each role."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final

@@ -8,8 +8,6 @@ The plan contains only what is still missing in the record or on chain. So an in
 repeated, and repeating a complete run sends nothing.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Reads a KYC provider's list of investors, and decides whom to admit, renew or skip."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, field
 from pathlib import Path

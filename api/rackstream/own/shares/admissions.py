@@ -1,7 +1,5 @@
 """Reads the admissions of many wallets, and builds the calls that admit them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import chain

@@ -1,7 +1,5 @@
 """Reads a spreadsheet that lists how many shares to issue to each wallet."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Applies for KYC admission or test dollars through a platform's admission service."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any, Final, Literal
 from urllib.parse import urlsplit

@@ -1,7 +1,5 @@
 """Defines the types used by the contracts that decide who may hold and move shares."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import IntEnum

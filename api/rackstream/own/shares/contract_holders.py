@@ -5,8 +5,6 @@ pass them on. So a first admission stops at any contract that is no wallet, unle
 allows it. A wallet is an account with a key, a Safe, or another smart wallet.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from functools import partial
 from typing import Final

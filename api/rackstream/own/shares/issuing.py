@@ -1,7 +1,5 @@
 """Plans to issue shares to any number of wallets. Amounts are in millionths of a share."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import replace

@@ -3,8 +3,6 @@
 Only that wallet itself may send such a payment: if it can sign, its money is not gone.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Describes admissions, holding limits, freezes, legal orders and related reverts to users."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Reads holders' names from the issuer's list. They go only to whoever gave the list."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 from typing import Final

@@ -1,7 +1,5 @@
 """Finds what would make a legal order fail once its waiting period has ended."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from rackstream.chain.explain import explain

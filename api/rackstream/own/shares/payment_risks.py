@@ -4,8 +4,6 @@ No recovery takes a payment back, so whatever pays a wallet unasked checks here 
 share counts: a freeze can be the first sign of a lost or stolen key, and unpaid money can wait.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from contextlib import suppress
 from enum import StrEnum

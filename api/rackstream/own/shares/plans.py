@@ -3,8 +3,6 @@
 Amounts are in millionths of a share, and times are Unix seconds.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import astuple, dataclass, field, replace
 from typing import Any, Final, Literal

@@ -1,7 +1,5 @@
 """Reads admissions, issued shares, holding limits, pledges and legal orders."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, replace

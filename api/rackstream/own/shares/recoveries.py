@@ -8,8 +8,6 @@ A recovery acts in one cluster only. So there are two answers:
   wallet, and may never do so, follows the first cluster that has.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable
 from dataclasses import dataclass, field

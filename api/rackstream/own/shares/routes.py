@@ -1,7 +1,5 @@
 """Lists a cluster's holders, as a page and in the REST API. Both need the database index."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Final
 

@@ -1,7 +1,5 @@
 """JSON models of holders, for the REST API and for `--json`."""
 
-from __future__ import annotations
-
 from pydantic import Field
 
 from rackstream.base.schemas import Account, AnswerBlock, BigInteger, Model

@@ -1,7 +1,5 @@
 """Builds the table of an owner's pledges for the terminal and the console."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from rackstream.domain.formatting import shares, utc

@@ -4,8 +4,6 @@ It skips pledges that divert little or no income. Such a pledge mainly stops its
 the shares, and the owner can release it at any time.
 """
 
-from __future__ import annotations
-
 from rackstream.chain.contracts import ClusterShare
 from rackstream.chain.views import Block
 from rackstream.domain.signing.hashing import keccak256

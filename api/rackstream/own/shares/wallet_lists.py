@@ -1,7 +1,5 @@
 """The parts that lists of admissions and of allocations share: wallets, a limit, and bad rows."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Callable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Writes quotes, inference servers and statements about models to a gateway's fleet file."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping
 from contextlib import suppress

@@ -15,8 +15,6 @@ reads images. One-token probe requests find what is not reported, and the size o
 Ollama is never probed for these, because that would load every model.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

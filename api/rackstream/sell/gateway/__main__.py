@@ -11,8 +11,6 @@ Exit status: 0 stopped by a signal, 1 failure, 2 invalid settings.
 Exit status: 0 no problems, otherwise 1.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import sys

@@ -9,8 +9,6 @@ If a streamed answer is slow to begin, the gateway sends the headers early, and 
 keep the connection open. A failure after that point is sent as the stream's only event.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import time

@@ -1,7 +1,5 @@
 """Builds the gateway's web application."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Bounds the bytes of all requests that a process is receiving, queueing or serving."""
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Final
 

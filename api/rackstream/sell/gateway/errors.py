@@ -1,7 +1,5 @@
 """Errors that only the gateway raises."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import ClassVar, Final
 

@@ -1,7 +1,5 @@
 """Assembles the gateway's components, starts them, and runs their loops."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from contextlib import nullcontext, suppress

@@ -13,8 +13,6 @@ voucher. The request waits until the lock is confirmed.
 An API key is never stored. It is used only during its request, to sign the charge and any lock.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import lru_cache, reduce

@@ -1,7 +1,5 @@
 """Defines the endpoints for receipts, and for the receipt batches that are committed on chain."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncGenerator
 from typing import Annotated, Any, Final

@@ -1,7 +1,5 @@
 """The payers that the operator refuses to serve, from a file that is read again when it changes."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Converts the gateway's errors to HTTP responses."""
 
-from __future__ import annotations
-
 from http import HTTPStatus
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Defines the endpoints for paid inference, payment channels and monitoring."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from typing import Annotated, Any, Final

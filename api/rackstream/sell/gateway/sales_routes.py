@@ -1,7 +1,5 @@
 """Defines the endpoint that publishes a cluster's sales by day and model."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from fastapi import APIRouter, Query, Request

@@ -3,8 +3,6 @@
 The contract accepts any GPU id, but the reporters would count a wrong one as downtime.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import replace

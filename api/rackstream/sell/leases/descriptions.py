@@ -1,7 +1,5 @@
 """Formats lease offers and leases as lines of text for the terminal."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from rackstream.chain.contracts import ZERO_ADDRESS

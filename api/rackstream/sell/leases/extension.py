@@ -1,7 +1,5 @@
 """Extends a lease. An extension is a new lease of as many GPUs, from the end of the old one."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace

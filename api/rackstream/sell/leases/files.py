@@ -1,7 +1,5 @@
 """Reads a lessee's public SSH key."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from rackstream.base.files.config import read_text

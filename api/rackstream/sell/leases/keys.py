@@ -1,7 +1,5 @@
 """Plans the SSH keys of a stay. The contract has one key for each lease."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from rackstream.chain.leases.book import LeaseBook, read_book

@@ -1,7 +1,5 @@
 """Builds user-facing sentences about leases, including those for the Leases contract's errors."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from rackstream.chain.contracts import DecodedEvent

@@ -1,7 +1,5 @@
 """Words the risks of a lessee's orders: GPUs that are taken or down, and what a holder loses."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from fractions import Fraction
 from typing import Final

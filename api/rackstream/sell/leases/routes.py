@@ -1,7 +1,5 @@
 """Pages and wallet routes of lessees, and the REST routes of leases and their prices."""
 
-from __future__ import annotations
-
 import pathlib
 from dataclasses import replace
 from typing import Annotated, Final

@@ -1,7 +1,5 @@
 """Builds tables of the GPU price index and of the leases from which it is computed."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from rackstream.chain.views import Block

@@ -12,8 +12,6 @@ The keeper sends no refund to a lost wallet, and ends no lease of a frozen or bl
 spare wallet can still take the lease, with its refund.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from functools import cached_property
 from typing import Final

@@ -6,8 +6,6 @@
 Exit status: 0 stopped by a signal, 2 invalid settings.
 """
 
-from __future__ import annotations
-
 import signal
 import sys
 

@@ -3,8 +3,6 @@
 An answer is generated in full before it is sent. A configured speed only delays the sending.
 """
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 from collections.abc import Awaitable, Callable

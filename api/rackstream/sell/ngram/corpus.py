@@ -3,8 +3,6 @@
 The bundled text, `corpus.txt`, consists of the doc comments of contract release 0.1.0.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Final

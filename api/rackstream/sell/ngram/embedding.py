@@ -1,7 +1,5 @@
 """Computes text embeddings from hashed counts of tokens and token pairs."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 from math import sqrt
 from zlib import crc32

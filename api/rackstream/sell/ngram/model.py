@@ -13,8 +13,6 @@ count would fall if two adjacent tokens merged into one. But every adjacent pair
 training text, where it did not merge.
 """
 
-from __future__ import annotations
-
 from array import array
 from bisect import bisect_right
 from collections import Counter

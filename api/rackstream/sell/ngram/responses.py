@@ -4,8 +4,6 @@ The text events of an answer differ only in their text. The bytes around the tex
 encoded once. This is ten times faster than encoding a whole object for each event.
 """
 
-from __future__ import annotations
-
 import json
 from base64 import b64encode
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ A request is rejected if it uses an unsupported OpenAI field that would change t
 unknown field is ignored, as in vLLM.
 """
 
-from __future__ import annotations
-
 import re
 from functools import lru_cache
 from typing import Annotated, Any, Final, Literal, Self

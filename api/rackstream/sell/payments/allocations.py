@@ -1,7 +1,5 @@
 """Reads and tabulates the inference income that gateways have paid to a cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Reads a gateway's account, models, receipts and statements for the web pages."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass
 from typing import Final

@@ -1,7 +1,5 @@
 """Builds user-facing text about balances, models, quotes, stuck payments and contract errors."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Final
 

@@ -4,8 +4,6 @@ The receipt and the model owner's statement are signed, so it does not matter wh
 `oracle/audit/payment_tracer.py` computes the trace, as it does for `GET /v1/receipts/{id}/trace`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass
 from fractions import Fraction

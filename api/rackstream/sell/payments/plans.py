@@ -1,8 +1,6 @@
 """Plans transactions for inference balances, session keys, models and stuck payments. It also
 builds the price quotes and model statements that operators and model owners sign."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import Final

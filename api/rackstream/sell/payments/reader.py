@@ -1,7 +1,5 @@
 """Reads customers' inference balances, registered models and stuck payments."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass
 

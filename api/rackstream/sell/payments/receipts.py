@@ -1,7 +1,5 @@
 """Gets a signed receipt from its gateway or from a file."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import httpx

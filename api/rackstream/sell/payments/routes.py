@@ -1,7 +1,5 @@
 """Defines the pages and wallet routes for inference: the chat, balances, API keys and receipts."""
 
-from __future__ import annotations
-
 import secrets
 from dataclasses import dataclass
 from http import HTTPStatus

@@ -1,7 +1,5 @@
 """Builds the tables that show where a payment went."""
 
-from __future__ import annotations
-
 from fractions import Fraction
 
 from rackstream.domain.formatting import fine_dollars, units, utc

@@ -1,7 +1,5 @@
 """Defines the keeper's task of forwarding stuck payments that reach a minimum amount."""
 
-from __future__ import annotations
-
 from rackstream.chain.views import Block
 from rackstream.kit.tasks import Task, TaskContext, TaskFinder
 from rackstream.oracle.audit.stuck_payments import StuckPaymentFinder

@@ -1,7 +1,5 @@
 """Warns an operator whose token prices do not cover the cluster's running cost."""
 
-from __future__ import annotations
-
 from fractions import Fraction
 from math import ceil, floor
 

@@ -1,7 +1,5 @@
 """Defines `rackstream power`, which handles electricity at hourly prices, and curtailments."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """Plans an operator's payments for electricity, and its curtailments."""
 
-from __future__ import annotations
-
 from math import ceil
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Recognises the columns of an electricity price file, and the unit of its prices."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass, replace

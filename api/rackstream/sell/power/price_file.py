@@ -1,7 +1,5 @@
 """Reads a supplier's electricity prices, which are given per hour or per shorter interval."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence

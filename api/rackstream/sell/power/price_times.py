@@ -1,7 +1,5 @@
 """Parses the times in a price file: timestamps, ranges, or a date with a numbered hour."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Parses the time zones that price files name: `UTC+01:00`, `CET`, `EPT`, `Europe/Oslo`."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta, timezone, tzinfo

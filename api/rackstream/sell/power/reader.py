@@ -1,7 +1,5 @@
 """Compares what a cluster was charged for energy with what the supplier charged the operator."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from fractions import Fraction
 from math import ceil, floor

@@ -1,7 +1,5 @@
 """Defines the JSON output of `rackstream power`. Amounts are strings, in 10⁻⁶ dollars."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TypedDict
 

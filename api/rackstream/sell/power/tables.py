@@ -1,7 +1,5 @@
 """Formats power bills and curtailments as tables."""
 
-from __future__ import annotations
-
 from itertools import groupby
 
 from rackstream.domain.formatting import dollars, exact_dollars, price, utc

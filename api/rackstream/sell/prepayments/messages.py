@@ -1,7 +1,5 @@
 """Builds the sentences about prepaid revenue that the terminal and the web pages show."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from rackstream.chain.explain import Reverts

@@ -1,7 +1,5 @@
 """Caches clusters' prepayments by block, for the pages and the REST API."""
 
-from __future__ import annotations
-
 from rackstream.chain.contracts.prepayments import read_prepaid
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block

@@ -1,7 +1,5 @@
 """Defines the JSON models of prepaid revenue, for the REST API and for `--json`."""
 
-from __future__ import annotations
-
 from pydantic import Field
 
 from rackstream.base.schemas import Account, AnswerBlock, BigInteger, Hash, Model, Row

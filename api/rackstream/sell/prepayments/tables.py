@@ -1,7 +1,5 @@
 """Builds the terminal's table of a cluster's prepayments."""
 
-from __future__ import annotations
-
 from rackstream.domain.formatting import dollars, utc
 from rackstream.domain.revenue.prepayments import Prepaid
 from rackstream.kit.cli.tables import Table, numbers, table_of

@@ -1,7 +1,5 @@
 """The keeper refunds the prepayments of retired clusters. `income/tasks.py` releases them."""
 
-from __future__ import annotations
-
 from rackstream.chain.contracts.prepayments import read_prepaid
 from rackstream.chain.views import Block
 from rackstream.kit.tasks import Task, TaskContext, TaskFinder

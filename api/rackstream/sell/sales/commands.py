@@ -1,7 +1,5 @@
 """`rackstream cluster sales`."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Final
 
 import click

@@ -1,7 +1,5 @@
 """Asks gateways for their sales. A gateway that fails becomes a warning, never an error."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable
 from dataclasses import dataclass, field

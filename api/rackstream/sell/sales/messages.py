@@ -1,7 +1,5 @@
 """The words in which pages and commands describe sales."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from rackstream.domain.revenue.ledger.income_sources import IncomeSources

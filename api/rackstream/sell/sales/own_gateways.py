@@ -1,7 +1,5 @@
 """Finds the gateways on this machine, which have no public URL to announce."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from pathlib import Path
 

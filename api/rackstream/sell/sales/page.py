@@ -1,7 +1,5 @@
 """Prepares a cluster's sales for its pages."""
 
-from __future__ import annotations
-
 from functools import cached_property
 from typing import Final
 

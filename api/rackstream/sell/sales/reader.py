@@ -1,7 +1,5 @@
 """Reads a cluster's sales from the chain and from its gateways."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

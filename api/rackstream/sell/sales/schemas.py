@@ -1,7 +1,5 @@
 """The JSON models of a cluster's sales."""
 
-from __future__ import annotations
-
 from pydantic import Field
 
 from rackstream.base.schemas import AnswerBlock, BigInteger, Model, Row

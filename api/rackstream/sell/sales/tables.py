@@ -1,7 +1,5 @@
 """Prints a cluster's sales."""
 
-from __future__ import annotations
-
 from rich.text import Text
 
 from rackstream.domain.formatting import cents

@@ -1,7 +1,5 @@
 """Finds the time that each scrape of a GPU stands for, and so the GPU's outages."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final

@@ -1,7 +1,5 @@
 """Warns of what in a measured history may make the backtest's result wrong."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Final

@@ -1,7 +1,5 @@
 """Finds the GPUs that lost most time, and why."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field

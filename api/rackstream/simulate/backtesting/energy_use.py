@@ -1,7 +1,5 @@
 """Builds energy counters from what was measured, and models the rest."""
 
-from __future__ import annotations
-
 import numpy as np
 
 from rackstream.domain.types import BPS

@@ -1,7 +1,5 @@
 """Merges all series of one GPU, whatever their pods and scrapers, by the rules of the agent."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from functools import cached_property, reduce

@@ -1,7 +1,5 @@
 """Defines a cluster's past, as the backtest reads it: one page of samples after another."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple, Protocol

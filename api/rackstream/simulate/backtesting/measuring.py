@@ -1,7 +1,5 @@
 """Measures a history hour by hour, with the newest rules of the reporters."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """Runs measured days through the exact model of the waterfall, with one distribution a day."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

@@ -5,8 +5,6 @@
 3. Each scrape becomes a sample, and so does the start of each outage, as in the agent.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping, Sequence

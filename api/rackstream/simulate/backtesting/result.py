@@ -1,7 +1,5 @@
 """The result of a backtest, and its table."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Defines `rackstream.backtest`, which reads its arguments and chooses the sources."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from dataclasses import replace

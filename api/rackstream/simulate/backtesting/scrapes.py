@@ -1,7 +1,5 @@
 """Reads the raw scrapes of a Prometheus as arrays, in requests that the server can bear."""
 
-from __future__ import annotations
-
 import re
 import time
 from array import array

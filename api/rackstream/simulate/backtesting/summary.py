@@ -1,7 +1,5 @@
 """Prices a measured history, and says what its result rests on."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final

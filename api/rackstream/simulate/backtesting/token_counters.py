@@ -4,8 +4,6 @@ Two Prometheus replicas, or two jobs, store a counter twice. Their labels can ha
 values decide: each scrape of a copy lies between the neighbouring scrapes of the original.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import pairwise

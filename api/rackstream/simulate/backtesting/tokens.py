@@ -4,8 +4,6 @@ PromQL's `increase` extrapolates, and drops what was served before a pod's first
 nothing was scraped. So each counter's rises are added up here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Reads a cluster's past from a saved trace. Without a column of power, energy is modelled."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

@@ -3,8 +3,6 @@
 The chart is designed for a width of 900 pixels. It uses Okabe and Ito's colour-blind-safe palette.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
 from itertools import pairwise

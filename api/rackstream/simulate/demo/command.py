@@ -5,8 +5,6 @@ a model's server. At the end it prints a one-screen summary, and writes a chart,
 and a full report to the folder `--out`. The exit status is 0 only if all accounting checks pass.
 """
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Defines an equation that the demo checks, with its expected and actual values."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 

@@ -4,8 +4,6 @@ The two sides of each equation come from independent sources. For example, the t
 with the oracle's reports, and token balances with the contracts' own totals.
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Mapping, Sequence

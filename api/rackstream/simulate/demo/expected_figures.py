@@ -11,8 +11,6 @@ detect bugs in that module. No agent or reporter is involved. The rules are:
   Each sample in an epoch adds the counter's increase since the previous sample that is used.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Reads the final state of the demo's offering and loan from the contracts."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any

@@ -4,8 +4,6 @@ They are the invariants listed in tests/invariant/finance/README.md, except the 
 winding up a cluster. `rackstream scenario default` checks that one.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Sequence
 from fractions import Fraction

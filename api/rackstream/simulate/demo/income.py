@@ -1,7 +1,5 @@
 """Reads the income from inference and leases from the contracts."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

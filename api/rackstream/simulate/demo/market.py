@@ -5,8 +5,6 @@
    The contract refunds the rent for that time, and the rest goes to the waterfall.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from dataclasses import astuple

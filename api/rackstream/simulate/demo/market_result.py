@@ -1,7 +1,5 @@
 """Reads the results of the demo's leases and share trade, and checks them against the trace."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Prints the demo's result on one screen. `report.py` has the full tables."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Shows a long command's progress, as bars in a terminal and as lines of text elsewhere."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager

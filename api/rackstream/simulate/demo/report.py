@@ -1,7 +1,5 @@
 """Formats the demo's full report as tables, and the same figures as JSON (`summary.json`)."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

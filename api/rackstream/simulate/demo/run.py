@@ -10,8 +10,6 @@ The exit status is 0 if all equations hold, and 1 if one fails or a process keep
 invalid input, and 130 after an interrupt.
 """
 
-from __future__ import annotations
-
 import gc
 import time
 from collections.abc import Iterator

@@ -9,8 +9,6 @@ The terms come from independent sources: the trace, the answers, the gateway's d
 of two contracts, and token balances.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from statistics import median_low

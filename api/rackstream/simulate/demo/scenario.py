@@ -25,8 +25,6 @@ While the last epoch is reported, the scenario waits until all payments are on c
 and agents stop. Two days pass, in which the stream runs out and all holders and lenders claim.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Sequence

@@ -8,8 +8,6 @@
    repaid.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Reads the result of the demo's loan against shares, and checks it against an exact model."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from dataclasses import dataclass

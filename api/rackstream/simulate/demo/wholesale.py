@@ -5,8 +5,6 @@
 The oracle reports only the whole cluster, so the leased GPUs' busy time comes from the trace.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any

@@ -1,7 +1,5 @@
 """The connection that `rackstream.local` returns."""
 
-from __future__ import annotations
-
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from pathlib import Path

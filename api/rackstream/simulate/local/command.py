@@ -1,7 +1,5 @@
 """`rackstream local`: keeps `rackstream.local` running, with the user's cluster, until Ctrl-C."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import time

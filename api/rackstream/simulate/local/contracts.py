@@ -1,7 +1,5 @@
 """Sends the transactions that set up `rackstream.local`. It adds only what the chain lacks."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Final

@@ -1,7 +1,5 @@
 """The folder of `rackstream.local`: its chain, its record, and the files for `ape console`."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -4,8 +4,6 @@ If that program is killed, the socket closes. The host then still saves the chai
 service and deletes its temporary folder.
 """
 
-from __future__ import annotations
-
 import atexit
 import gc
 import os

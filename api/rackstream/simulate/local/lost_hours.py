@@ -4,8 +4,6 @@ A chain loses blocks by `evm_revert`, or in a crash that its journal does not co
 keeps their samples, and would refuse other samples for the same time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from rackstream.base.store.database import Database

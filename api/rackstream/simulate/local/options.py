@@ -1,7 +1,5 @@
 """What the user's program tells the host process."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 

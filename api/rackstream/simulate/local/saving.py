@@ -1,7 +1,5 @@
 """Saves the chain of a local platform's folder while it runs, so that a crash loses no block."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 import time

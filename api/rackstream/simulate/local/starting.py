@@ -1,7 +1,5 @@
 """Defines `rackstream.local`."""
 
-from __future__ import annotations
-
 import sys
 from datetime import UTC, date, datetime
 from importlib.util import find_spec
@@ -30,7 +28,7 @@ def local(
     quiet: bool = False,
     long_run: bool = False,
     start: date | str | None = None,
-) -> LocalPlatform:
+) -> "LocalPlatform":
     """Start Anvil, the contracts and one reporter, and connect as TEST::0, which has every role.
 
     Everything stops when the connection is closed, or when this program ends.

@@ -1,7 +1,5 @@
 """Starts, saves and resets the services of `rackstream.local`, with the parts of `up`."""
 
-from __future__ import annotations
-
 import shlex
 import shutil
 import sys

@@ -5,8 +5,6 @@ file. After a crash, the chain continues from the newest checkpoint. To clients 
 reorganisation: transactions since the checkpoint are lost, and must be sent again.
 """
 
-from __future__ import annotations
-
 import gzip
 import http.client
 import json

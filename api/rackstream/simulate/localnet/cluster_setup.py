@@ -1,7 +1,5 @@
 """Defines the local clusters' specifications, prices and contracts. `setup/` deploys them."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from itertools import accumulate
 

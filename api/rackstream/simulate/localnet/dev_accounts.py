@@ -3,8 +3,6 @@
 The first twenty are also ape's test accounts. Services use later ones.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property

@@ -1,7 +1,5 @@
 """Builds a paid request that users can paste."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from typing import Final

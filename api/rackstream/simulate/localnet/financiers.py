@@ -3,8 +3,6 @@
 Replayed hours pass too fast for a real keeper, so this module sends the keeper's transactions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 

@@ -5,8 +5,6 @@ child process to run a service, and prints the child's process id. When standard
 server and all its children exit.
 """
 
-from __future__ import annotations
-
 import gc
 import json
 import os

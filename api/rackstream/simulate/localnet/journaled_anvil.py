@@ -9,8 +9,6 @@ The journal records only blocks. A change by one of Anvil's own methods, such as
 saved by the next full checkpoint.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Mapping, Sequence

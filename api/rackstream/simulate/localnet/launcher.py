@@ -6,8 +6,6 @@ being set up. Each service is still a separate process, which `top` shows under 
 This is done only on Linux. On other systems forking is unsafe, so services start normally.
 """
 
-from __future__ import annotations
-
 import ctypes
 import json
 import os

@@ -4,8 +4,6 @@ A crash resets the chain to its newest checkpoint. So this client keeps every tr
 since that checkpoint, and resends them in order after a restart. Nonces prevent duplicates.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 The loan is small because the cluster earns little: its recorded GPUs are idle for most of a day.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from rackstream.domain.revenue.repayment_tables import REPAYMENTS

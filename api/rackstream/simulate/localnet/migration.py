@@ -3,8 +3,6 @@
 The other local databases start as copies of this one, so only one migration has to run.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 

@@ -1,7 +1,5 @@
 """Defines the options that `rackstream demo` and `rackstream up` have in common."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Creates temporary databases on a PostgreSQL server that is already running."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 import psycopg

@@ -4,8 +4,6 @@ Each service is a process with its own key. A reporter has a second key, which p
 reporter, keeper, gateway and web server has its own database. All services use the chain's time.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence

@@ -1,8 +1,6 @@
 """The output folder of `rackstream demo` and `rackstream up`. Only one command may use it at
 once."""
 
-from __future__ import annotations
-
 import fcntl
 import shutil
 import tempfile

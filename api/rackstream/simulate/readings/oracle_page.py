@@ -4,8 +4,6 @@ The reading routes are the reporter's own. This application forwards them, and c
 documentation, so that "Try it out" reaches both halves from one origin.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from functools import cache

@@ -1,7 +1,5 @@
 """Takes readings for a local chain, by the agent's rules. It moves the clock instead of waiting."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace

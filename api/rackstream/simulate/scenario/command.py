@@ -4,8 +4,6 @@ It runs the real contracts on a chain of its own, month by month, and compares t
 model. It prints one screen, and writes a chart and all figures to the folder `--out`.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import click

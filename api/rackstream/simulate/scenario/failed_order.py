@@ -1,7 +1,5 @@
 """Runs the scenario in which the GPUs never arrive, and the subscribers are refunded."""
 
-from __future__ import annotations
-
 import time
 
 from rackstream.domain.types import BPS, DAY_SECONDS

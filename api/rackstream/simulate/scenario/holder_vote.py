@@ -1,7 +1,5 @@
 """Runs a holders' vote in a scenario, day by day within one month."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -9,8 +9,6 @@
 5. Compare each month with the forecast in the investors' outlook.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Charts a scenario's debt, debt service coverage, income per share, and recipients of cash."""
 
-from __future__ import annotations
-
 from itertools import accumulate
 from pathlib import Path
 from typing import Any, Final

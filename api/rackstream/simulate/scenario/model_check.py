@@ -1,7 +1,5 @@
 """Compares a scenario's contracts with the exact model, to 10⁻⁶ dollars."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 

@@ -1,8 +1,6 @@
 """Deploys the contracts, offers a cluster's shares, installs and tests its GPUs, and makes
 loans."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass

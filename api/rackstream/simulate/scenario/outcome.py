@@ -1,7 +1,5 @@
 """Defines the results of a scenario, month by month. Amounts are in 10⁻⁶ dollars."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from rackstream.domain.types import BPS

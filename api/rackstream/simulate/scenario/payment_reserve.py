@@ -3,8 +3,6 @@
 Such a reserve would hold money back for operating cost and loan payments. The contracts have none.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final

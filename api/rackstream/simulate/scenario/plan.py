@@ -3,8 +3,6 @@
 Amounts are integers of 10⁻⁶ dollars, months have 30 days as in the loans' tables.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """Defines the built-in scenarios that `rackstream scenario NAME` runs."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Final

@@ -5,8 +5,6 @@ that on a forked chain. So this module starts an empty Anvil, and runs the scena
 Transactions are sent in groups, and each group is mined as one block with a given timestamp.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass

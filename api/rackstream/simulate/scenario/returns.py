@@ -4,8 +4,6 @@ Times count from payday 0, when the GPUs are accepted and the loans are drawn. I
 sold, the holdings are valued at the end as `rackstream cluster returns` values them.
 """
 
-from __future__ import annotations
-
 from rackstream.domain.revenue.balance_sheet import BalanceSheet
 from rackstream.domain.revenue.debt_service import first_floor_up, hardware_value_down
 from rackstream.domain.revenue.rate_of_return import CashFlow, irr_bps

@@ -1,7 +1,5 @@
 """Runs a preset scenario or a scenario file on a new chain, and charts the result."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from pathlib import Path

@@ -51,8 +51,6 @@ month = 6
 Numbers may have units, as in a cluster file: "$40,000", "12%", "3 years".
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Mapping
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Prints a scenario's result on one screen, and converts it to JSON."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict
 from itertools import groupby

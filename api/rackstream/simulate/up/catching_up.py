@@ -4,8 +4,6 @@ The functions take two callbacks. `settle` makes the customers pay for epochs th
 final. `counted` returns the newest final epoch.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable, Callable

@@ -4,8 +4,6 @@ The first run sets the chain's clock a few hours back, and then catches up. A la
 from the previous one, even after a crash. The hours between two runs count as downtime.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Simulates the cluster operators of `rackstream up`. They assign free GPUs to each new lease."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from rackstream.chain.leases.book import read_book

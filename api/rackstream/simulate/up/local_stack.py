@@ -13,8 +13,6 @@ The next run continues this one with the same cluster on the same chain (`saved_
 report the hours between the runs as downtime, in the background.
 """
 
-from __future__ import annotations
-
 import shlex
 import time
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Prints the messages of `rackstream up`, and names the current step whenever its start is slow."""
 
-from __future__ import annotations
-
 import threading
 import time
 from datetime import UTC, datetime

@@ -3,8 +3,6 @@
 The cluster has no history and no simulated customers. Its only income is from the user's requests.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path

@@ -5,8 +5,6 @@ each one. Rent and wholesale tokens are paid whenever an epoch becomes final. Si
 assign GPUs to new leases. The keeper distributes all income.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable, Sequence

@@ -10,8 +10,6 @@ gateway's prices. All are written atomically. `run.json` describes the cluster t
 If this version cannot use the saved state, it refuses to start and leaves the state unchanged.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import asdict, dataclass

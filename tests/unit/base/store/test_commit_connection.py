@@ -1,7 +1,5 @@
 """Single-statement commits are atomic, and never take effect after `settled`."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -1,7 +1,5 @@
 """Customers list their own receipts, page by page."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

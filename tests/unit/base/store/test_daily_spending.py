@@ -1,7 +1,5 @@
 """Spending by day and model equals the receipts, however far the sums have got."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Database owner, lock, migrations, and a server that stops."""
 
-from __future__ import annotations
-
 import asyncio
 import struct
 import zlib

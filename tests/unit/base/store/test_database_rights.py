@@ -1,7 +1,5 @@
 """Read-only servers, and roles without rights."""
 
-from __future__ import annotations
-
 import secrets
 from contextlib import asynccontextmanager
 

@@ -1,7 +1,5 @@
 """Charges are recorded exactly once, however often an entry is written."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from rackstream.base.store.database import Database

@@ -1,7 +1,5 @@
 """The choice among the PostgreSQL servers that a machine has."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Processes share a database, and one that was evicted writes nothing more."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 

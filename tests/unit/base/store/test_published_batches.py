@@ -1,7 +1,5 @@
 """Batches are published with the leaves under their roots, whatever became of them."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Agreements, transactions and reports are read back as written."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

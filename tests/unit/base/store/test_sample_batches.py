@@ -1,7 +1,5 @@
 """Sample batches are stored once, found by time, and counted up to the first gap."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 import pytest

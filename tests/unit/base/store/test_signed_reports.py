@@ -1,7 +1,5 @@
 """Signed reports are stored once, and repeated ones of a round are found."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """x402 payments are accepted once, and their state is stored."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

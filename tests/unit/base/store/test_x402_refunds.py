@@ -1,7 +1,5 @@
 """Refunds for externally settled x402 payments."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

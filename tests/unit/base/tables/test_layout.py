@@ -1,7 +1,5 @@
 """A layout reads what a table does not explain, and errors name the setting that helps."""
 
-from __future__ import annotations
-
 import pytest
 
 from rackstream.base.tables.columns import Column

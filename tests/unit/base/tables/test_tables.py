@@ -1,7 +1,5 @@
 """A table gives the same rows however it is saved, or is refused with cause and row."""
 
-from __future__ import annotations
-
 import gzip
 import zipfile
 from datetime import datetime

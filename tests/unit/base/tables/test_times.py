@@ -1,7 +1,5 @@
 """Times of one column, as people and spreadsheets write them."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

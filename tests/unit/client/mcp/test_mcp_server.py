@@ -1,7 +1,5 @@
 """The tools for AI assistants, called by the official SDK's client within this process."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 

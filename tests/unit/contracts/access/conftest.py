@@ -1,7 +1,5 @@
 """Everybody who could try: the holders of every power over the system and over two clusters."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

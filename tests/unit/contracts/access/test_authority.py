@@ -1,7 +1,5 @@
 """Authority: who grants what. The admin of a power over a cluster follows from its id."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 

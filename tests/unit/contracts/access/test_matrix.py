@@ -4,8 +4,6 @@ Every state-changing function of every contract is in a table of `chain/roles.py
 `support/contracts/powers.py`, and is called here as everybody there is.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """InflowPausable, as the Waterfall has it: seven days at most, and never claims."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 from ape import chain

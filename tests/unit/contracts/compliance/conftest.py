@@ -1,7 +1,5 @@
 """A share that only asks the rules, and the account that may block wallets."""
 
-from __future__ import annotations
-
 import pytest
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance

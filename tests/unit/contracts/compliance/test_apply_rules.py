@@ -7,8 +7,6 @@ applied by anyone
 withdrawn by the issuer of the share's cluster: all of it
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 import ape

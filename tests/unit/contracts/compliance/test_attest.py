@@ -6,8 +6,6 @@ wallet (nothing, older, newer, revoked, of another investor) and of the investor
 as many wallets as allowed).
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import ape

@@ -1,7 +1,5 @@
 """IdentityRegistry.attestationDigest: EIP-712, as any wallet computes it."""
 
-from __future__ import annotations
-
 from ape import chain
 from eth_abi.abi import encode
 from eth_utils.crypto import keccak

@@ -7,8 +7,6 @@
 Every refusal is looked at both ways: foretold by `refusalOf` and met in `beforeMove`.
 """
 
-from __future__ import annotations
-
 import pytest
 from ape import chain
 from ape.utils import ZERO_ADDRESS

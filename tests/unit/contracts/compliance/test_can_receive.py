@@ -1,7 +1,5 @@
 """HoldingRules.canReceive: until the second of expiry."""
 
-from __future__ import annotations
-
 from ape import chain
 
 from tests.support.contracts.scenario import travel_to

@@ -1,7 +1,5 @@
 """HoldingRules.investorHolding: over all wallets of an investor, whatever became of them."""
 
-from __future__ import annotations
-
 from tests.support.contracts.compliance import wallet_number
 from tests.support.contracts.scenario import investor_id
 

@@ -1,7 +1,5 @@
 """IdentityRegistry.revokeInvestor: all wallets of an investor at once, presented or not."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 from ape import chain

@@ -1,7 +1,5 @@
 """IdentityRegistry.revokeWallet: a wallet may not receive until it is attested anew."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 from ape import chain

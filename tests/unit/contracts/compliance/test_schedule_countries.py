@@ -7,8 +7,6 @@ a country below 1 or above 999 → CountryOutOfRange
 either replaces the countries that were scheduled
 """
 
-from __future__ import annotations
-
 import ape
 import pytest
 from ape.api import AccountAPI, ReceiptAPI

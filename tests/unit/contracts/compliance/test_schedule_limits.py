@@ -9,8 +9,6 @@ minimum above a maximum → LimitsCross
    └─ any limit tighter → after the notice; replaces what was scheduled
 """
 
-from __future__ import annotations
-
 import ape
 import pytest
 from ape import chain

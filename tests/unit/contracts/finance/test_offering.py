@@ -1,7 +1,5 @@
 """From an offering to a cluster that earns, on the deployed system with signed reports."""
 
-from __future__ import annotations
-
 import pytest
 from ape.api import AccountAPI
 from ape.exceptions import ContractLogicError

@@ -1,7 +1,5 @@
 """A hundred dollars for the holder."""
 
-from __future__ import annotations
-
 import pytest
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance

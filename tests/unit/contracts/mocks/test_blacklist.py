@@ -1,7 +1,5 @@
 """TestUsd.blacklist and pause: the flag shares the balance's slot and never touches the balance."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 

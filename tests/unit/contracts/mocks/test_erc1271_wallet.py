@@ -1,7 +1,5 @@
 """ERC1271Wallet: an account that is a contract, for the tests of others."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 from ape.api import AccountAPI

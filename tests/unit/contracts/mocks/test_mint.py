@@ -1,7 +1,5 @@
 """TestUsd.mint, burn and configureMinter."""
 
-from __future__ import annotations
-
 import ape
 from ape.utils import ZERO_ADDRESS
 

@@ -1,7 +1,5 @@
 """TestUsd.permit (EIP-2612), with both kinds of signature."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import ape

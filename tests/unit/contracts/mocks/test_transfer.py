@@ -1,7 +1,5 @@
 """TestUsd.transfer, transferFrom, approve and allowances: as USDC, in its words of refusal."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 from ape.utils import ZERO_ADDRESS

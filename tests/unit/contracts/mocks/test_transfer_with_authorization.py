@@ -3,8 +3,6 @@
 Each in both forms, with v, r, s and with bytes, as USDC v2.2 offers them.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import ape

@@ -1,7 +1,5 @@
 """Seven reporters, and clusters that all went live in one epoch."""
 
-from __future__ import annotations
-
 import pytest
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance

@@ -1,7 +1,5 @@
 """MetricsOracle.ageSeconds and isStale: how old a cluster's newest Final figures are."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.contracts.oracle import end_of

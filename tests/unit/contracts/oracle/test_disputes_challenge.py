@@ -1,7 +1,5 @@
 """Disputes.challenge and MetricsOracle.hold: disputed figures wait, everything else goes on."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import ape

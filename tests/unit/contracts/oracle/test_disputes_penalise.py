@@ -1,7 +1,5 @@
 """Disputes.penalise: who signed figures that were wrong by its fault pays from its bond."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import ape

@@ -1,7 +1,5 @@
 """Disputes.refuteBy…: figures that the chain itself can see are wrong, without a bond."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 from fractions import Fraction
 from typing import Any, NamedTuple

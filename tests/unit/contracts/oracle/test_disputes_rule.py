@@ -1,7 +1,5 @@
 """Disputes.rule, lapse and pay: what is counted in the end, and whose the bond is."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import ape

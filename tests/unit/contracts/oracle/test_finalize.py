@@ -1,7 +1,5 @@
 """MetricsOracle.finalize: Posted figures are counted after their window, oldest first."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 import pytest

@@ -1,7 +1,5 @@
 """MetricsOracle.nextEpoch: which epoch a cluster's next report must be of."""
 
-from __future__ import annotations
-
 from tests.support.contracts.oracle import DAY_SECONDS, end_of
 from tests.support.contracts.scenario import travel_to, travel_to_epoch
 

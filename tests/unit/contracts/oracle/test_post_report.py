@@ -1,7 +1,5 @@
 """MetricsOracle.postReport: what a good report changes."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

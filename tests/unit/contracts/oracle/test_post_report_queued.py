@@ -1,7 +1,5 @@
 """MetricsOracle.postReport: with a dispute window figures wait, in order, and count nowhere."""
 
-from __future__ import annotations
-
 import pytest
 from ape import chain
 from ape.api import AccountAPI

@@ -1,7 +1,5 @@
 """MetricsOracle.postReport: every report that is refused, with what it is told."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 import ape

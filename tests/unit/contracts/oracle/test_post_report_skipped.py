@@ -1,7 +1,5 @@
 """MetricsOracle.postReport: clusters whose turn it is not are left out, the others count."""
 
-from __future__ import annotations
-
 import ape
 
 from tests.support.contracts.oracle import Reading, end_of

@@ -1,7 +1,5 @@
 """ReporterRegistry.proveEquivocation: two reports of one cluster in one round cost the bond."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import ape

@@ -1,7 +1,5 @@
 """MetricsOracle.readingBefore: what the meters showed where a specification begins."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import ape

@@ -1,7 +1,5 @@
 """MetricsOracle.reportDigest: the bytes that reporters sign, against eth_account's encoder."""
 
-from __future__ import annotations
-
 import random
 
 from ape import chain

@@ -1,7 +1,5 @@
 """ReporterRegistry: operators, their keys and their bonds."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 from ape import chain

@@ -1,7 +1,5 @@
 """ReporterRegistry: which operators make the set, with which keys, from when."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 from ape import chain

@@ -1,7 +1,5 @@
 """MetricsOracle.resolvedEpoch: up to which epoch a cluster's energy can no longer change."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.support.contracts.oracle import DAY_SECONDS, GRACE_SECONDS, end_of

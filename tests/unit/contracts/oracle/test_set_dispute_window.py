@@ -1,7 +1,5 @@
 """MetricsOracle.setDisputeWindow: 0 to 1 day, for later reports."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 

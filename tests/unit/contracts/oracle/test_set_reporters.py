@@ -1,7 +1,5 @@
 """MetricsOracle.setReporters: 1 to 31 distinct accounts, at once."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 

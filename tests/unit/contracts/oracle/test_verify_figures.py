@@ -1,7 +1,5 @@
 """MetricsOracle.verifyFigures and report: what a report binds stays provable."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """MetricsOracle.verifySample: a reading of one GPU behind a report stays provable."""
 
-from __future__ import annotations
-
 import pytest
 from ape.contracts import ContractInstance
 

@@ -1,7 +1,5 @@
 """A gateway that two Live clusters work for, and a customer with a balance and a session key."""
 
-from __future__ import annotations
-
 import pytest
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance

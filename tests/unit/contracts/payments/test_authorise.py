@@ -1,7 +1,5 @@
 """Session keys: who may sign for a payer at which gateway, for how much, and for how long."""
 
-from __future__ import annotations
-
 import pytest
 from ape import chain, reverts
 from ape.utils import ZERO_ADDRESS

@@ -1,7 +1,5 @@
 """What a batch brings, and to whom: newly due amounts of any payers, exactly allocated."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import pytest

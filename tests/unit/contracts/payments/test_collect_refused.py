@@ -1,7 +1,5 @@
 """Vouchers that are worth nothing, beside good ones, and batches that are refused as a whole."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Every way in: whose balance it is, what arrives, and who can bring it."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Income that a waterfall cannot take waits, stops nobody else's, and is passed on later."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

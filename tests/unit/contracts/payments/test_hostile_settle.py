@@ -1,7 +1,5 @@
 """What a stablecoin that turns can do to settled payments: refuse them, and nothing else."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any

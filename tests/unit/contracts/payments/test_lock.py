@@ -1,7 +1,5 @@
 """Locks: one gateway's part of a balance, for a while."""
 
-from __future__ import annotations
-
 from ape import chain, reverts
 
 from tests.support.contracts.hostile import WalletVice

@@ -1,7 +1,5 @@
 """What services sign and pack, before the contract that reads it."""
 
-from __future__ import annotations
-
 import pytest
 from ape import chain
 from eth_account.signers.local import LocalAccount

@@ -1,7 +1,5 @@
 """Paying for inference without a voucher: credits to payers, the rest to the cluster."""
 
-from __future__ import annotations
-
 from ape import chain, reverts
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance

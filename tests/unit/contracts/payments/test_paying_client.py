@@ -1,7 +1,5 @@
 """What OpenAI's client promised over the paying transport, collected by the contract."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import httpx

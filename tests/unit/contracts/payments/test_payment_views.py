@@ -1,7 +1,5 @@
 """Digests as wallets make them, and what a gateway can rely on."""
 
-from __future__ import annotations
-
 from ape import chain
 from eth_account.messages import _hash_eip191_message
 

@@ -1,7 +1,5 @@
 """The platform's part: capped, announced a week ahead, rounded down."""
 
-from __future__ import annotations
-
 from ape import chain, reverts
 
 from tests.support.contracts.payments import (

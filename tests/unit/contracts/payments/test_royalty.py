@@ -1,7 +1,5 @@
 """A royalty to a model's owner: of what was paid for its use, rounded down, pulled."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Payments settled before it is known what will be used of them; and what came without a call."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The client's wallet and its commands, on the deployed contracts."""
 
-from __future__ import annotations
-
 import itertools
 import subprocess
 import sys

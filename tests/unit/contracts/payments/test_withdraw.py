@@ -1,7 +1,5 @@
 """Withdrawals are public for a day, in which what was promised is still collected."""
 
-from __future__ import annotations
-
 import pytest
 from ape import chain, reverts
 

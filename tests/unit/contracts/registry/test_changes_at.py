@@ -1,7 +1,5 @@
 """ClusterRegistry.changesAt: how many clusters have a specification that acts from an epoch on."""
 
-from __future__ import annotations
-
 from tests.support.contracts.scenario import current_epoch, default_spec, travel_to_epoch
 
 

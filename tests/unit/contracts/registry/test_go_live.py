@@ -1,7 +1,5 @@
 """ClusterRegistry.goLive: Funding → Live."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 from ape.contracts import ContractInstance

@@ -1,7 +1,5 @@
 """ModelRegistry: an id is its owner's and no other's; a royalty falls at once and rises late."""
 
-from __future__ import annotations
-
 import pytest
 from ape import chain, reverts
 from ape.api import AccountAPI

@@ -1,7 +1,5 @@
 """ClusterRegistry.openFunding: Proposed → Funding."""
 
-from __future__ import annotations
-
 import ape
 
 from tests.support.contracts.registry import Status

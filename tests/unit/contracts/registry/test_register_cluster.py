@@ -4,8 +4,6 @@ Branches: issuer (zero, named) × authorised shares (below, at, above the bounds
 specification (below, at, above its range; texts malformed).
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import ape

@@ -1,7 +1,5 @@
 """ClusterRegistry.registerShare: the token of a cluster, once, while Proposed."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 from ape.api import AccountAPI

@@ -1,7 +1,5 @@
 """RelatedParties: declared easily and backwards, ended by the registrar alone and forwards."""
 
-from __future__ import annotations
-
 import pytest
 from ape import chain, reverts
 from ape.contracts import ContractInstance

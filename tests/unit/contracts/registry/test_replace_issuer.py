@@ -1,7 +1,5 @@
 """ClusterRegistry.replaceIssuer: the power of issuing passes to another account, whole."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 from ape.utils import ZERO_ADDRESS

@@ -1,7 +1,5 @@
 """ClusterRegistry.resume: Suspended → Live."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 from ape.api import AccountAPI

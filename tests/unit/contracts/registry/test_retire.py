@@ -1,7 +1,5 @@
 """ClusterRegistry.retire: the end of a cluster, with the running epoch as the last."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 from ape import chain

@@ -4,8 +4,6 @@ Branches: status (Proposed, Funding, Live, Suspended, Retired) × kind of change
 × fromEpoch (too early, the earliest, later) × one scheduled already or not.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import ape

@@ -1,7 +1,5 @@
 """ClusterRegistry.specEpochAt and specAt: the history of a specification, as long as it may be."""
 
-from __future__ import annotations
-
 import random
 from bisect import bisect_right
 

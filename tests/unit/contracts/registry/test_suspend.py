@@ -1,7 +1,5 @@
 """ClusterRegistry.suspend: Live → Suspended; measuring and costs go on."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 from ape.api import AccountAPI

@@ -1,7 +1,5 @@
 """What ClusterRegistry answers about clusters that there are not, and are."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 from ape import chain

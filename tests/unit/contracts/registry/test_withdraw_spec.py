@@ -1,7 +1,5 @@
 """ClusterRegistry.withdrawSpec: a scheduled change is taken back before it acts."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 from ape import chain

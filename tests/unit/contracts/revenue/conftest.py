@@ -1,7 +1,5 @@
 """A Live cluster with two tranches, in its first epoch; and one that is to be retired."""
 
-from __future__ import annotations
-
 import pytest
 from ape.api import AccountAPI
 

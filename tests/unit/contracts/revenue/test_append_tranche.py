@@ -1,7 +1,5 @@
 """Waterfall.appendTranche: debt is ranked before anybody can have bought."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 from ape.contracts import ContractInstance

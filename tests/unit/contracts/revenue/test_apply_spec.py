@@ -1,7 +1,5 @@
 """Waterfall.applySpec: each epoch costs by the specification of its time, whenever it is called."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import ape

@@ -1,7 +1,5 @@
 """CapitalProceeds.claimCapital: by anyone, to the owner's payee or to who replaced the owner."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 from ape.api import AccountAPI

@@ -1,7 +1,5 @@
 """CapitalProceeds.depositProceeds: sale and insurance, once a cluster's lenders are paid."""
 
-from __future__ import annotations
-
 from fractions import Fraction
 
 import ape

@@ -1,7 +1,5 @@
 """CapitalProceeds.settle and its views: exact, beside fractions, whoever settles and when."""
 
-from __future__ import annotations
-
 from fractions import Fraction
 from random import Random
 

@@ -1,7 +1,5 @@
 """Waterfall.distribute: operator, tranches, reserve, holders, in this order."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 import ape

@@ -1,7 +1,5 @@
 """Waterfall.drawReserve: the trustee pays for replacements."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 from ape import chain

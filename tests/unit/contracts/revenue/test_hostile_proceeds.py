@@ -4,8 +4,6 @@ As of the waterfall's income: paid, or refused by name, and no more owed than is
 the stablecoin itself took.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import Any

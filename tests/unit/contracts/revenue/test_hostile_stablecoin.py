@@ -5,8 +5,6 @@ or refused by name. Whatever happens, the waterfall owes no more than it holds, 
 stablecoin itself took from it; that is the loss of whoever withdraws last, of all its clusters.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import Any, NamedTuple

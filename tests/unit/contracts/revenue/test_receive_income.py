@@ -1,7 +1,5 @@
 """Waterfall.receiveIncome: the one door through which income enters."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 

@@ -1,7 +1,5 @@
 """Waterfall: what it says of a cluster's income."""
 
-from __future__ import annotations
-
 from tests.support.contracts.revenue import CONTRACTED, ENERGY_PER_KWH, MAX_HOURLY_COST, divide_up
 from tests.support.contracts.scenario import EPOCH_SECONDS, USD, travel_to
 

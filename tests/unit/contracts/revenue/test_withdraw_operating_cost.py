@@ -1,7 +1,5 @@
 """Waterfall.withdrawOperatingCost: the operator takes what is final and covered."""
 
-from __future__ import annotations
-
 from fractions import Fraction
 
 import ape

@@ -1,7 +1,5 @@
 """Waterfall.withdrawTranche: anyone sends a tranche what was assigned to it."""
 
-from __future__ import annotations
-
 import ape
 
 from tests.support.chain import built

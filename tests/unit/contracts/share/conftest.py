@@ -1,8 +1,6 @@
 """A share in Funding that a test's own account funds, and two holders of it; another that
 Enforcement commands."""
 
-from __future__ import annotations
-
 import pytest
 from ape.api import AccountAPI
 from ape.contracts import ContractInstance

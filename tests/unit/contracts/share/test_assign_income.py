@@ -1,7 +1,5 @@
 """ClusterShare.assignIncome: pledged shares earn for somebody else while they are pledged."""
 
-from __future__ import annotations
-
 from fractions import Fraction
 
 import ape

@@ -1,7 +1,5 @@
 """ClusterShare.burn: a holder destroys shares, to zero or down to the least supply."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 from ape import chain

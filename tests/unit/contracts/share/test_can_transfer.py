@@ -1,7 +1,5 @@
 """ClusterShare.canTransfer: whether the rules allow a transfer, whatever the balance."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 

@@ -1,7 +1,5 @@
 """ClusterShare.claim: a holder takes whole units of income, the fraction stays theirs."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 from ape import chain

@@ -1,7 +1,5 @@
 """ClusterShare.claimAssigned: anyone may push assigned income to its payee."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 from ape import chain

@@ -1,7 +1,5 @@
 """ClusterShare.claimFor: anyone may push a holder's income to the holder or the payee they set."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 

@@ -1,7 +1,5 @@
 """ClusterShare.claimTo: the desk pays a holder's income to whom the holder signed for."""
 
-from __future__ import annotations
-
 import ape
 
 from tests.support.contracts.enforcement import ZERO_ADDRESS

@@ -1,7 +1,5 @@
 """ClusterShare.closeBooks: the end of a cluster; who holds now holds for good."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 from ape import chain

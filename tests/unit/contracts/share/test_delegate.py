@@ -1,7 +1,5 @@
 """ClusterShare.delegate and votes: as OpenZeppelin's, by Unix second."""
 
-from __future__ import annotations
-
 import ape
 from ape import chain
 from eth_account.messages import encode_typed_data

@@ -1,7 +1,5 @@
 """ClusterShare.encumber: shares are pledged and stay their owner's."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 from ape import chain

@@ -1,7 +1,5 @@
 """ClusterShare.encumberFor: the desk pledges, and assigns income, as an owner has signed."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 

@@ -1,7 +1,5 @@
 """ClusterShare.encumberFrom: an allowance pledges its owner's shares."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 

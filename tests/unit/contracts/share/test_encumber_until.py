@@ -1,7 +1,5 @@
 """ClusterShare.encumberUntil: a pledge that ends by itself."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 from ape import chain

@@ -1,7 +1,5 @@
 """Enforcement.confirmFreeze and waiveCooldown: what the trustee adds to the agent's power."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 from ape import chain

@@ -1,7 +1,5 @@
 """Enforcement.confirmOrder and cancelOrder: the second signature, and taking either back."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 from ape import chain

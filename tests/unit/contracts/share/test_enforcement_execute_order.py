@@ -1,7 +1,5 @@
 """Enforcement.executeOrder: what two signatures and time do to frozen shares."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 from ape import chain

@@ -1,7 +1,5 @@
 """Enforcement.freeze: at once, for FREEZE_SECONDS."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 from ape import chain

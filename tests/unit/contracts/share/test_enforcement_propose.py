@@ -1,7 +1,5 @@
 """Enforcement.proposeForcedTransfer and proposeRecovery: the first of two signatures."""
 
-from __future__ import annotations
-
 from itertools import permutations
 
 import ape

@@ -1,7 +1,5 @@
 """Enforcement.unfreeze and lapseFreeze: how a freeze ends."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 from ape import chain

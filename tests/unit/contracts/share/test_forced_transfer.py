@@ -1,8 +1,6 @@
 """ClusterShare.forcedTransfer: frozen shares move by order, whatever their owner may or has
 pledged."""
 
-from __future__ import annotations
-
 from fractions import Fraction
 
 import ape

@@ -1,7 +1,5 @@
 """ClusterShare.fund: the Waterfall's money streams to an end on a grid of four hours."""
 
-from __future__ import annotations
-
 from fractions import Fraction
 
 import ape

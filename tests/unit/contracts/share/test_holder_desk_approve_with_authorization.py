@@ -1,7 +1,5 @@
 """HolderDesk.approveWithAuthorization: an allowance by signature, also of a smart account."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 from ape.api import AccountAPI

@@ -1,7 +1,5 @@
 """HolderDesk.cancelAuthorization: what an owner signed and no longer means."""
 
-from __future__ import annotations
-
 import ape
 
 from tests.support.chain import built

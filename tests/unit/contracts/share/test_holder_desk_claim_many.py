@@ -1,7 +1,5 @@
 """HolderDesk.claimMany: income of many clusters at once, by anyone, to the owner's payees."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 from ape.api import ReceiptAPI

@@ -1,7 +1,5 @@
 """HolderDesk.claimWithAuthorization: what an owner signed is claimed by a relayer."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 from ape import chain

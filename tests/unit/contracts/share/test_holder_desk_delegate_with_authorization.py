@@ -1,7 +1,5 @@
 """HolderDesk.delegateWithAuthorization: votes of many clusters by one signature."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 from ape.api import AccountAPI

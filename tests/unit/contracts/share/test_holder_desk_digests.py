@@ -1,7 +1,5 @@
 """HolderDesk's digests: EIP-712, as any wallet computes it."""
 
-from __future__ import annotations
-
 import pytest
 from ape import chain
 from ape.api import AccountAPI

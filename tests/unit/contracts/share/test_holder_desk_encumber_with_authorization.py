@@ -1,7 +1,5 @@
 """HolderDesk.encumberWithAuthorization: a pledge by signature, with income if the owner says so."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 from ape.api import AccountAPI

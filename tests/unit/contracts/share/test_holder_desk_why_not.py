@@ -1,7 +1,5 @@
 """HolderDesk.whyNot: each reason in its words, and none where shares can be sent."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from datetime import UTC, date, datetime, timedelta
 

@@ -5,8 +5,6 @@ by name. Whatever happens, the share owes no more than it holds, but for what th
 took from it; that is the loss of this share's last claimants and of nobody else.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """ClusterShare.issue: shares are issued in Funding, to eligible accounts, as many as authorised."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 from ape.api import AccountAPI

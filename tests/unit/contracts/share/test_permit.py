@@ -1,7 +1,5 @@
 """ClusterShare.permit: an allowance by signature (ERC-2612)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any, cast

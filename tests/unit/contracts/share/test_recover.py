@@ -1,7 +1,5 @@
 """ClusterShare.recover: all that a lost wallet has goes to another, and no value changes."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 from ape import chain

@@ -1,7 +1,5 @@
 """ClusterShare.recover of encumbered shares: pledges and assigned income stand as they stood."""
 
-from __future__ import annotations
-
 from fractions import Fraction
 
 import ape

@@ -1,7 +1,5 @@
 """ClusterShare.release: a taker gives up what was pledged to it."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 from ape import chain

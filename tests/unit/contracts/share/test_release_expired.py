@@ -1,7 +1,5 @@
 """ClusterShare.releaseExpired: what is over can be given back by anybody."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 from ape import chain

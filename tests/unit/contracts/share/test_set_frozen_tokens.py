@@ -1,7 +1,5 @@
 """ClusterShare.setFrozenTokens: shares held by order, and with all of them the income too."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 from ape import chain

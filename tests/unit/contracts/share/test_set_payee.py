@@ -1,7 +1,5 @@
 """ClusterShare.setPayee: where a holder's claims go."""
 
-from __future__ import annotations
-
 import ape
 
 from tests.support.contracts.holdings import HOLDER_FRACTION, equals_or_one_less

@@ -1,7 +1,5 @@
 """ClusterShare.transfer: both sides settle, then shares move to whoever may hold them."""
 
-from __future__ import annotations
-
 import ape
 import pytest
 from ape import chain

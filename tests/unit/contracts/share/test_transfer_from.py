@@ -1,8 +1,6 @@
 """ClusterShare.transferFrom: an allowance moves shares under the same rules as a transfer, and a
 taker delivers what was encumbered to it."""
 
-from __future__ import annotations
-
 from fractions import Fraction
 
 import ape

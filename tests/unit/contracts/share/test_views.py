@@ -1,7 +1,5 @@
 """ClusterShare: what it says of itself, and what its constructor refuses."""
 
-from __future__ import annotations
-
 import ape
 from eth_utils.crypto import keccak
 

@@ -1,7 +1,5 @@
 """Proofs, their verdicts, and a model of the rule that one chip counts for one cluster."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import replace
 from itertools import product

@@ -1,7 +1,5 @@
 """Calls that offices consent to, in words."""
 
-from __future__ import annotations
-
 import pytest
 
 from rackstream.chain.abi import contract_abi

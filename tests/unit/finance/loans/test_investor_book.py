@@ -1,7 +1,5 @@
 """A portfolio finds an account's subscriptions and loans from events."""
 
-from __future__ import annotations
-
 from rackstream.finance.offerings.contract import Offering, first_block
 from rackstream.invest.portfolios.investor_book import InvestorBook
 

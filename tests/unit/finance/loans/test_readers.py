@@ -1,7 +1,5 @@
 """Offerings, loans and consents are read as the deployed contracts have them."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from dataclasses import astuple
 

@@ -1,7 +1,5 @@
 """The keeper's alerts against the metrics that it exports, and the runbook against the alerts."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """What a keeper does for offerings and loans, and what it warns of, on the deployed contracts."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 
 import pytest

@@ -1,7 +1,5 @@
 """What a keeper finds due if its node has deleted old events."""
 
-from __future__ import annotations
-
 from rackstream.chain.abi import contract_abi
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import ContractRecord, Deployment

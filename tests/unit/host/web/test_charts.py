@@ -1,7 +1,5 @@
 """Charts have round, labelled axes, and give their values."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

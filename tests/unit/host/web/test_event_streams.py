@@ -1,7 +1,5 @@
 """Event streams: what is sent, and when."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """A form's field accepts numbers as the pages print them."""
 
-from __future__ import annotations
-
 import pytest
 
 from rackstream.domain.errors import Malformed

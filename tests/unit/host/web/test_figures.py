@@ -1,7 +1,5 @@
 """Figures of the web pages from readings."""
 
-from __future__ import annotations
-
 import re
 from fractions import Fraction
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What the operator's page asks for, from a cluster's state."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The parts of the market page, the loan page and the reviews that need no chain."""
 
-from __future__ import annotations
-
 import re
 from types import SimpleNamespace
 

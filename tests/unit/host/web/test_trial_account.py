@@ -1,7 +1,5 @@
 """The test account exists on the local chain only, and only for the server's own pages."""
 
-from __future__ import annotations
-
 from contextlib import asynccontextmanager
 from dataclasses import replace
 

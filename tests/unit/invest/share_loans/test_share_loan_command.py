@@ -1,7 +1,5 @@
 """Loans against shares, by the command that people run."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import re

@@ -1,7 +1,5 @@
 """How keeper and readers follow loans against shares on a real chain."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """Statements as files: types that spreadsheets understand, and texts that stay texts."""
 
-from __future__ import annotations
-
 import csv
 import io
 import json

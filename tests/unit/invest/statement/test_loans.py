@@ -1,7 +1,5 @@
 """Lenders' statements, compared with the loan contract's figures."""
 
-from __future__ import annotations
-
 from collections import Counter
 from datetime import UTC, datetime
 

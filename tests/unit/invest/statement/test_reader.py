@@ -1,7 +1,5 @@
 """Statements of holders to whom everything happened, compared with the share contract's figures."""
 
-from __future__ import annotations
-
 import random
 from datetime import UTC, datetime
 

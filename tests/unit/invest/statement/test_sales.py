@@ -1,7 +1,5 @@
 """Statements of holders who have traded shares."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from rackstream.chain.deployments import ContractRecord

@@ -1,7 +1,5 @@
 """Statements, portfolios and audits of borrowers and lenders, compared with tokens' balances."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 from collections import Counter

@@ -1,7 +1,5 @@
 """A holder sells to the investors of a spreadsheet, and repeats the command until all have paid."""
 
-from __future__ import annotations
-
 import json
 
 import click

@@ -1,7 +1,5 @@
 """Shares change hands by the command that people run."""
 
-from __future__ import annotations
-
 import io
 import re
 

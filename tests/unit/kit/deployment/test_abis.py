@@ -1,7 +1,5 @@
 """The newest release file is what the contracts give; what new deployments take."""
 
-from __future__ import annotations
-
 import re
 import shutil
 from collections.abc import Iterator

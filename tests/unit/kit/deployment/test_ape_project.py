@@ -1,7 +1,5 @@
 """The console has the checkout's networks and accounts everywhere."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """What is compiled again after a change."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 from pathlib import Path

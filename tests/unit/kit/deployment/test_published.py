@@ -1,7 +1,5 @@
 """published.py: deployment records by URL."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from functools import partial

@@ -1,7 +1,5 @@
 """record.py: what is on record is what is on chain, or the difference is named."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterator
 from dataclasses import replace

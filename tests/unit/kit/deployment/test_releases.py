@@ -1,7 +1,5 @@
 """A deployment of release 0.1.0 under a version that ships later contract releases."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterator
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """What `rackstream platform deploy` does, and does not do twice."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Iterator

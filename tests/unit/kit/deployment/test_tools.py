@@ -1,7 +1,5 @@
 """A machine without anvil or solc gets them once, whole or not at all."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from pathlib import Path

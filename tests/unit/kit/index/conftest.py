@@ -1,7 +1,5 @@
 """A database for the index, and the chain that it copies."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 
 import pytest

@@ -1,7 +1,5 @@
 """The index beside the web pages: before it is open, and while it cannot go on."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from dataclasses import replace

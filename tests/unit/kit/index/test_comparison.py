@@ -1,7 +1,5 @@
 """Differences between the index and the contracts are found, counted and reported."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """The index of past events, compared with the contracts that emitted them."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import random

@@ -1,7 +1,5 @@
 """Answers from the index, compared with the contracts."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

@@ -1,7 +1,5 @@
 """For how many days a balance lasts: by what was sent lately, or by the plan."""
 
-from __future__ import annotations
-
 from math import inf
 
 import pytest

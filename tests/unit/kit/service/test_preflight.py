@@ -1,7 +1,5 @@
 """What `check` finds about events, at providers with limits."""
 
-from __future__ import annotations
-
 from urllib.parse import urlsplit
 
 from rackstream.chain.client import ChainClient

@@ -1,7 +1,5 @@
 """The rate limit of unpaid requests per client IP; paid requests do not count."""
 
-from __future__ import annotations
-
 import json
 
 import httpx

@@ -1,7 +1,5 @@
 """The remote signer, with a real Anvil and with a server that gives arbitrary responses."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import json

@@ -1,7 +1,5 @@
 """A remote signer that identifies its clients by certificate, as Web3Signer does with TLS."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import ssl

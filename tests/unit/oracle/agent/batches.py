@@ -1,7 +1,5 @@
 """Signed batches for an outbox, and its undelivered ones."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 import httpx

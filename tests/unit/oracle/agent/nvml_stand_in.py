@@ -3,8 +3,6 @@
 Its errors are the real module's, so that the meter catches what the real library raises.
 """
 
-from __future__ import annotations
-
 import threading
 from dataclasses import dataclass, field
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """ExporterMeter: several exporters, and those that fail."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from http.server import BaseHTTPRequestHandler, HTTPServer

@@ -1,7 +1,5 @@
 """The manifests in docs/kubernetes against Kubernetes' schemas and the agent's settings."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The agent's hourly proofs, against four doubles of reporters."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 from types import SimpleNamespace

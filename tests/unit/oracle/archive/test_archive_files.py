@@ -1,7 +1,5 @@
 """Archives and their Parquet files."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 import pyarrow as pa

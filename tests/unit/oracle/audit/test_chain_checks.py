@@ -1,7 +1,5 @@
 """An audit of waterfalls and holders on a chain where everything happened, and of changed state."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

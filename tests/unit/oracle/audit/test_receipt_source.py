@@ -1,7 +1,5 @@
 """ReceiptSource: batches that gateways publish."""
 
-from __future__ import annotations
-
 import httpx
 import pytest
 

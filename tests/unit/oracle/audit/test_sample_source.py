@@ -1,7 +1,5 @@
 """SampleSource: downloads from reporters."""
 
-from __future__ import annotations
-
 import httpx
 import pytest
 

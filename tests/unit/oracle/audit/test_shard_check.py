@@ -1,7 +1,5 @@
 """The audit of an hour by shards, from an archive in a folder."""
 
-from __future__ import annotations
-
 import io
 import pickle
 from dataclasses import replace

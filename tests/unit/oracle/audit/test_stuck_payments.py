@@ -1,7 +1,5 @@
 """How the search for stuck payments goes on after a failure."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from typing import Any
 

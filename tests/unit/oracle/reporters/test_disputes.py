@@ -1,7 +1,5 @@
 """Disputing, settling and describing figures, without reporter processes."""
 
-from __future__ import annotations
-
 from functools import partial
 from unittest.mock import AsyncMock
 

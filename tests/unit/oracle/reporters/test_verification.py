@@ -1,7 +1,5 @@
 """Checks of a reporter's answer, also when other figures count than were reported."""
 
-from __future__ import annotations
-
 from typing import Any
 from unittest.mock import AsyncMock
 

@@ -1,7 +1,5 @@
 """Which hours are archived and deleted, and what readers find afterwards."""
 
-from __future__ import annotations
-
 import shutil
 from types import SimpleNamespace
 

@@ -1,7 +1,5 @@
 """ChainWatch: what it reads again for every block."""
 
-from __future__ import annotations
-
 from unittest.mock import patch
 
 import pytest

@@ -1,7 +1,5 @@
 """EquivocationDetector: finds contradicting reports, and limits what it stores."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """Ingest: group commits, repeats, limits, and what the close makes of the stored batches."""
 
-from __future__ import annotations
-
 import asyncio
 from types import SimpleNamespace
 from typing import Any, cast

@@ -1,7 +1,5 @@
 """OracleSettings: the keys that sign reports and send transactions."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from pathlib import Path

@@ -1,7 +1,5 @@
 """ManifestExchange: a reporter gets the GPU manifests that it lacks from its peers."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from typing import Any, cast
 

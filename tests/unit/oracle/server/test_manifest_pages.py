@@ -1,7 +1,5 @@
 """Large manifests: from the command to a reporter's routes and store, and on to a peer."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 from types import SimpleNamespace

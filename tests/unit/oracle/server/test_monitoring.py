@@ -1,7 +1,5 @@
 """The dashboard and alerts use existing metrics, and the runbook has an entry for each alert."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """A reporter's process: restarted loops, problem documents, request log, settings."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from contextlib import suppress

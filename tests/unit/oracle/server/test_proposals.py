@@ -1,7 +1,5 @@
 """Proposals: encoding, decoding, and detection of changes."""
 
-from __future__ import annotations
-
 import json
 from contextlib import suppress
 

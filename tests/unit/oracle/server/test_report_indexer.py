@@ -1,7 +1,5 @@
 """ReportIndexer: a new reporter gets the batches of earlier reports."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """ReportSigner: reports are stored before they are signed, and a failing signer changes nothing."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import cast
 

@@ -1,7 +1,5 @@
 """RevenueAuditQuery: runs one query at a time, and fails cleanly if the node is slow or away."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """RulesWatch: compares the versions of the rules that peers publish."""
 
-from __future__ import annotations
-
 import httpx
 import pytest
 

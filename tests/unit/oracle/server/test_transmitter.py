@@ -3,8 +3,6 @@
 The node is a test double (`transmission_double.py`); the database is PostgreSQL.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from unittest.mock import AsyncMock
 

@@ -1,7 +1,5 @@
 """Transmitter: what it pays for gas, and what it does if the node refuses a transaction."""
 
-from __future__ import annotations
-
 from math import ceil
 
 import pytest

@@ -1,7 +1,5 @@
 """Transmitter: it makes hours final after their dispute window, but reports come first."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from prometheus_client.parser import text_string_to_metric_families

@@ -1,7 +1,5 @@
 """A test double of a node for the transmitter, with nonces, a transaction pool and blocks."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from types import SimpleNamespace
 from typing import cast

@@ -1,7 +1,5 @@
 """cluster_file.py: a cluster's file, and what is wrong with it by field and value."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import tomllib

@@ -1,7 +1,5 @@
 """gpu_manifests.py: how `cluster register` and `go-live` give a reporter the GPU manifest."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer

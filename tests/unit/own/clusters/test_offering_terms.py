@@ -1,7 +1,5 @@
 """offering_terms.py: the sponsor's terms in a cluster's file, and what is wrong with them."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import tomllib

@@ -1,7 +1,5 @@
 """Changes of a cluster's specification."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

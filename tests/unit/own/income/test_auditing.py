@@ -1,7 +1,5 @@
 """An audit of collected payments: batches, receipts, and each of them changed or missing."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from dataclasses import replace

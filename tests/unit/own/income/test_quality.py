@@ -1,7 +1,5 @@
 """What is read from a chain: GPU time that nobody was billed for, related payers; its table."""
 
-from __future__ import annotations
-
 from collections.abc import Coroutine
 from dataclasses import replace
 from typing import Any

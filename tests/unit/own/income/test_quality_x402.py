@@ -1,7 +1,5 @@
 """Who paid by x402, as it is read from a chain: to the unit, whichever way it came."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 

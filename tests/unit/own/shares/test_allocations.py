@@ -1,7 +1,5 @@
 """allocations.py: lists of shares, refused with row and reason."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The console's verbs over pledges, freezes and orders."""
 
-from __future__ import annotations
-
 import io
 import re
 from collections.abc import Callable

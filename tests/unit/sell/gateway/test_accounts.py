@@ -2,8 +2,6 @@
 them.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from unittest.mock import AsyncMock

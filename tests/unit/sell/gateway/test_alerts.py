@@ -1,7 +1,5 @@
 """The gateway's alerts use metrics that it exports, and are in the runbook."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """What a request can cost, and how long an answer its payment buys."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from typing import Any

@@ -1,7 +1,5 @@
 """A request that was charged before its gateway was killed, and a stream that has to wait."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """The gateway's web application, as OpenAI's own client sees it: errors, retries and models."""
 
-from __future__ import annotations
-
 import asyncio
 import gzip
 import json

@@ -1,7 +1,5 @@
 """How partitions are divided between processes."""
 
-from __future__ import annotations
-
 import pytest
 
 from rackstream.sell.gateway.group.balance import HALF_LIFE_SECONDS, Balance, RecentRequests

@@ -1,7 +1,5 @@
 """Requests of the shape that Codex, opencode and Claude Code send, and the errors they act on."""
 
-from __future__ import annotations
-
 import json
 from types import SimpleNamespace
 

@@ -1,7 +1,5 @@
 """When a batch is formed, on a chain where gas costs money."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass, field
 from types import SimpleNamespace

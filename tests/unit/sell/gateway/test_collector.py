@@ -1,7 +1,5 @@
 """The amounts that a batch requests, and those that its event reports."""
 
-from __future__ import annotations
-
 import pytest
 
 from rackstream.base.store.voucher_collections import Due

@@ -1,7 +1,5 @@
 """Directories of x402 services accept the description of each paid endpoint."""
 
-from __future__ import annotations
-
 import pytest
 from pydantic_core import to_json
 from x402.extensions.bazaar import (

@@ -1,7 +1,5 @@
 """The order of servers: first by recent failures, then by price and load."""
 
-from __future__ import annotations
-
 import asyncio
 import codecs
 import json

@@ -1,7 +1,5 @@
 """The journal: many entries per commit, and the entries of a failed commit."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Collection, Sequence
 from contextlib import asynccontextmanager, suppress

@@ -1,7 +1,5 @@
 """The amounts held for requests: covered by vouchers and payable, in any order."""
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 

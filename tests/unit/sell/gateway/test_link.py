@@ -1,7 +1,5 @@
 """Requests that one process passes on to another, between two real servers."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Anthropic's Messages API, as its own client sees it."""
 
-from __future__ import annotations
-
 import json
 from importlib import import_module
 

@@ -1,7 +1,5 @@
 """The charged usage if an upstream reports it correctly, reports it wrongly, or breaks off."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The amounts from which payments are worth their gas, at a given gas price."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from typing import Any, cast
 

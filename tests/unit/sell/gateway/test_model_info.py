@@ -3,8 +3,6 @@
 The doubles answer as the servers' sources do, with a tokenizer that splits at spaces.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncIterator, Callable

@@ -1,7 +1,5 @@
 """What a paid request sends to the servers, and what their refusals become."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 

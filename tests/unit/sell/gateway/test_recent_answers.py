@@ -1,7 +1,5 @@
 """Requests that are sent again: one at a time, answered once, forgotten in time."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from dataclasses import replace

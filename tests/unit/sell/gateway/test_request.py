@@ -1,7 +1,5 @@
 """Parsing a request: its maximum usage, the forwarded fields, and rejections."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

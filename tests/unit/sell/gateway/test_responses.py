@@ -1,7 +1,5 @@
 """`/v1/responses`: what the model is sent, and what OpenAI's client makes of the answer."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator
 from typing import Any, get_args

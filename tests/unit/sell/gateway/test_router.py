@@ -1,7 +1,5 @@
 """Load spreads over equal servers, and conversations stay on theirs."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 

@@ -1,7 +1,5 @@
 """Servers die, freeze, fill up and return."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Who gets a server's slot, and who is refused."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """What a customer gets and pays, with the streams and errors of other people's model servers."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncIterator, Iterator

@@ -1,7 +1,5 @@
 """Whose fault a server's error is, and how long a stream may wait."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import asynccontextmanager, nullcontext
 

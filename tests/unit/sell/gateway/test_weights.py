@@ -1,7 +1,5 @@
 """`gateway check` compares what model servers report with the statement of the model's owner."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

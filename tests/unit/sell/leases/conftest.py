@@ -1,7 +1,5 @@
 """A live cluster of eight GPUs with one reporter, and an offer of six of them."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """`rackstream lease` as operators and lessees type it."""
 
-from __future__ import annotations
-
 import asyncio
 from unittest.mock import AsyncMock
 

@@ -1,7 +1,5 @@
 """How reader, audit, keeper, gateway and a lessee's machine follow leases on a real chain."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from unittest.mock import AsyncMock, patch
 

@@ -1,7 +1,5 @@
 """The index is the median of all GPU-hours, written out one by one."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from random import Random
 from statistics import median_low

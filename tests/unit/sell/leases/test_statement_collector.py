@@ -1,7 +1,5 @@
 """A quorum's statement from reporters that lag, lie or hang."""
 
-from __future__ import annotations
-
 import asyncio
 
 import httpx

@@ -1,7 +1,5 @@
 """The n-gram model, trained on its default text and on a few words."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

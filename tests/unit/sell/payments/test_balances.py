@@ -1,7 +1,5 @@
 """`rackstream payment`: balances, withdrawals, session keys and locks."""
 
-from __future__ import annotations
-
 import pytest
 from ape import chain
 from ape.api import AccountAPI

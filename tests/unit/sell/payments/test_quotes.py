@@ -1,7 +1,5 @@
 """`rackstream model quote` and the fleet file."""
 
-from __future__ import annotations
-
 import json
 from unittest.mock import Mock
 

@@ -1,7 +1,5 @@
 """The web page that follows one request's dollars, with what the model's owner has signed."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncIterator

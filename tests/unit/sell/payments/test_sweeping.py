@@ -1,7 +1,5 @@
 """`rackstream payment stuck` and `sweep`, and the console's verb."""
 
-from __future__ import annotations
-
 import io
 from dataclasses import replace
 from typing import Any

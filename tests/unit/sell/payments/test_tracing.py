@@ -1,7 +1,5 @@
 """Traces of vouchers' payments: exact, additive, and equal to what contracts hold and pay."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from fractions import Fraction

@@ -1,7 +1,5 @@
 """Traces of x402 payments on a chain, for every path that one can take."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from fractions import Fraction
 from typing import NamedTuple

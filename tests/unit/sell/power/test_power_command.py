@@ -1,7 +1,5 @@
 """The operator settles electricity and curtailments by the command that people run."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from pathlib import Path
 

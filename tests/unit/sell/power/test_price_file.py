@@ -1,7 +1,5 @@
 """Price files in the layouts of exchanges and suppliers. The prices are made up."""
 
-from __future__ import annotations
-
 from datetime import date, datetime, time
 from fractions import Fraction
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Which options of `rackstream demo` select the market and the wholesale customer."""
 
-from __future__ import annotations
-
 import pytest
 from click.testing import CliRunner
 

@@ -1,7 +1,5 @@
 """The demo's equations: they hold of a sound ending, and each wrong unit breaks one."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from fractions import Fraction

@@ -1,7 +1,5 @@
 """The demo's second opinion, held against the reporters' own maths."""
 
-from __future__ import annotations
-
 import pytest
 
 from rackstream.domain.telemetry.figures import epoch_figures

@@ -1,7 +1,5 @@
 """The demo's one screen, of figures that are made up."""
 
-from __future__ import annotations
-
 from io import StringIO
 from pathlib import Path
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """The demo's equations of inference: they hold of sound sales, and each wrong unit breaks one."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Any

@@ -1,7 +1,5 @@
 """The demo's loan against shares: its size, and its equations."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

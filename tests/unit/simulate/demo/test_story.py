@@ -1,7 +1,5 @@
 """What holders and customers do in the demo, planned."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable
 from types import SimpleNamespace
 from typing import Any, cast

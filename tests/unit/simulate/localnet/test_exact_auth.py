@@ -1,7 +1,5 @@
 """Who pays by x402 at the chain's time: once asked, an authorisation for the very offer."""
 
-from __future__ import annotations
-
 import httpx
 
 from rackstream.domain.payments.eip3009 import ExactPayment

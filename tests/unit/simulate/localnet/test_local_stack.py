@@ -1,7 +1,5 @@
 """What a continued run does with the time since the last one."""
 
-from __future__ import annotations
-
 import time
 from typing import cast
 from unittest.mock import Mock

@@ -1,7 +1,5 @@
 """A server that needs a while to come back is waited for."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Which recorded requests are sent again, and in which hour."""
 
-from __future__ import annotations
-
 import pytest
 
 from rackstream.domain.errors import TableRefused

@@ -1,7 +1,5 @@
 """What `make up` continues, and what it refuses to."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The exact model by itself: against the rational models of the contract tests, and sums."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from rackstream.domain.formatting import UNIT

@@ -1,7 +1,5 @@
 """Lives on contracts that do exactly what the model says, so that years take no chain."""
 
-from __future__ import annotations
-
 import json
 import tomllib
 from collections.abc import Callable, Sequence

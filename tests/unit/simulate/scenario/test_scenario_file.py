@@ -1,7 +1,5 @@
 """Users' own numbers: read exactly, or refused with the field and its limit."""
 
-from __future__ import annotations
-
 import tomllib
 from typing import Any
 

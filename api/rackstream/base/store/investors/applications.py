@@ -1,7 +1,5 @@
 """Stores applications for admission and for test dollars. They contain no names or documents."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Literal
 

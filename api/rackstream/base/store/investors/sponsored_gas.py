@@ -1,7 +1,5 @@
 """Stores the tickets and daily budgets for sponsored gas. Several web servers can share them."""
 
-from __future__ import annotations
-
 import secrets
 from dataclasses import dataclass
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Runs the migrations on the connection from `rackstream.base.store.database.Database.migrate`."""
 
-from __future__ import annotations
-
 from alembic import context
 
 from rackstream.base.store.tables import metadata

@@ -1,7 +1,5 @@
 """Stores each shard's Merkle roots and GPU uptime for an epoch, once they are computed."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Final, Literal
 

@@ -4,8 +4,6 @@ The transaction first locks the database row of each batch's agent. This lets ma
 batches concurrently. Each process still sees all earlier batches of the agents that it has locked.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import AsyncIterator, Collection, Sequence

@@ -5,8 +5,6 @@ batches. Batches with samples before `since_ms` are never removed. Epochs before
 shards, and their reports refer to each batch by its id.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Final, NamedTuple
 

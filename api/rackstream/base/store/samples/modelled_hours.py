@@ -1,7 +1,5 @@
 """Reads the hours whose energy was modelled. `commits` writes them."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from rackstream.base.store.database import Database

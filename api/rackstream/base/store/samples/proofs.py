@@ -1,7 +1,5 @@
 """Stores the data of GPU attestation: verified proofs, GPUs' claims to chips, and certificates."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Mapping
 from compression import zstd

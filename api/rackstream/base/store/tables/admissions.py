@@ -1,7 +1,5 @@
 """Defines the tables of the admission service, and those for gas that the web pages sponsor."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from sqlalchemy import BigInteger, Column, Integer, LargeBinary, Numeric, String, Table

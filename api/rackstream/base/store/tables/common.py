@@ -1,7 +1,5 @@
 """Defines the database tables that every service uses."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from sqlalchemy import (

@@ -1,7 +1,5 @@
 """Defines a gateway's database tables."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from sqlalchemy import (

@@ -1,7 +1,5 @@
 """Defines the tables of the event index, which the web pages read."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from sqlalchemy import (

@@ -1,7 +1,5 @@
 """Queries a customer's receipts and daily spending."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass
 from typing import Final

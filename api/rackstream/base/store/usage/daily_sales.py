@@ -4,8 +4,6 @@ The sums grow in the background, so no paid request waits for them. A cursor mar
 they contain. It starts at the first receipt, and moves in the same transaction as the sums.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any, Final
 

@@ -3,8 +3,6 @@
 Gateways, leases and prepayments are left out, because contracts hold their money hour by hour.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from fractions import Fraction
 from functools import cached_property

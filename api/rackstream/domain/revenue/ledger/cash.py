@@ -1,7 +1,5 @@
 """Measures direct payments by their arrival alone, which nobody can misstate."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Iterable

@@ -3,8 +3,6 @@
 The figures never change the estimate. docs/revenue.md lists them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from fractions import Fraction
 

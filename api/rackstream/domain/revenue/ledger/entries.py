@@ -1,7 +1,5 @@
 """Gives each payment the hours that earned it, and sums what any period earned."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace

@@ -6,8 +6,6 @@ instead as *outside income*: money that the GPUs earned off the platform. A rele
 revenue counts as a direct payment by its depositor, for the hours that it covers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """Sums up a cluster's income in one status."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import StrEnum
 

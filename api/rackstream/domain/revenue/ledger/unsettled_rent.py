@@ -4,8 +4,6 @@ The Leases contract already holds this money. Without it, a late settlement woul
 of revenue.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import groupby
 

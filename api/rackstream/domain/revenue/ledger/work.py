@@ -1,7 +1,5 @@
 """Sums a cluster's hourly reports over any period."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Mapping, Sequence
 from fractions import Fraction

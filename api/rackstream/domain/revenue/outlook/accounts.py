@@ -1,7 +1,5 @@
 """A month in the accounts of the company that owns a cluster. Plan and actual have this form."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 

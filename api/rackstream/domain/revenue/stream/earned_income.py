@@ -7,8 +7,6 @@ only the events that change the stream or the holder's own shares.
 The tests compare this module and the contract with exact fractions (`tests/model/stream.py`).
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 from typing import Final
 

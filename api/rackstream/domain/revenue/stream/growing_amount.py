@@ -1,7 +1,5 @@
 """Describes income that streams: an amount, its rates, and the times at which they change."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from fractions import Fraction

@@ -4,8 +4,6 @@ The replay computes in the same order as `contracts/share/ShareBase.sol` and `En
 results therefore equal those of the contract's views `accountState` and `interestState`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final

@@ -6,8 +6,6 @@ the payee earns that income. The stream pauses while no shares exist. This modul
 fractions, whereas the contract rounds by less than one unit.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from fractions import Fraction
 from typing import NamedTuple

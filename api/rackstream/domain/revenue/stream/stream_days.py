@@ -3,8 +3,6 @@
 Too many days only delay money. Too few make a lump, which a buyer can take by holding for a day.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Final
 

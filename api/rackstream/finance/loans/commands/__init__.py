@@ -1,7 +1,5 @@
 """Defines the commands `rackstream loan` and `rackstream consent`."""
 
-from __future__ import annotations
-
 from rackstream.finance.loans.commands.consents import consent, send_consent
 from rackstream.finance.loans.commands.loans import loan
 

@@ -1,7 +1,5 @@
 """Defines the command `rackstream consent`, which requests, approves and executes changes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final

@@ -1,7 +1,5 @@
 """Defines `rackstream loan`, whose subcommands lend to a cluster and claim the repayments."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 

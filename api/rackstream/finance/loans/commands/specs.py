@@ -1,7 +1,5 @@
 """Defines `rackstream cluster spec schedule`, which requests consent if a change needs it."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Builds user-facing sentences for the errors of the Vehicle and Facility contracts."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from decimal import Decimal
 from typing import Any, Final

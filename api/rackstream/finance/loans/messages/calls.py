@@ -5,8 +5,6 @@ each function only on the contract that defines it. Strings from the chain are u
 returned unescaped.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """Explains the errors of a cluster's governor and Auction contracts to users."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

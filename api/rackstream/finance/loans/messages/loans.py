@@ -1,7 +1,5 @@
 """Describes loans and their payments."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import Final

@@ -1,7 +1,5 @@
 """Computes the return on a deposit to a loan that is repaid on schedule."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from rackstream.domain.formatting import cents, counted, percent

@@ -1,7 +1,5 @@
 """Builds the calls that open or refinance a loan or sell a cluster, and plans cash sweeps."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Builds the calls that an offering's Vehicle contract makes once the required parties consent."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Compares a refinancing with the loan that it repays, for everybody who must agree to it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

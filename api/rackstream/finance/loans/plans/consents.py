@@ -1,7 +1,5 @@
 """Plans the transactions that consent to, object to or execute a call proposed to a Vehicle."""
 
-from __future__ import annotations
-
 from rackstream.chain import roles
 from rackstream.chain.plan import Plan
 from rackstream.chain.platform import Platform

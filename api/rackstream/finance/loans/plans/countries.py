@@ -4,8 +4,6 @@ Only contracts before release 0.4.0 need these extra calls, and the cluster's pa
 them. If a loan has no lenders yet, its exclusions take effect at once.
 """
 
-from __future__ import annotations
-
 from rackstream.chain.platform import Platform
 from rackstream.domain.types import ClusterId
 from rackstream.finance.loans.plans.calls import VehicleCall

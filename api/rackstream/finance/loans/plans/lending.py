@@ -1,7 +1,5 @@
 """Plans deposits to a loan, repayments with a payer's own money, and lenders' claims."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

@@ -4,8 +4,6 @@ The parties agree to one exact call, which includes the start time. The registry
 begins only when that call is executed. So the start must leave time for both vote and notice.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import Final
 

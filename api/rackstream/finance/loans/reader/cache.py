@@ -1,7 +1,5 @@
 """Caches loans and pending calls by block, for the pages and the REST API."""
 
-from __future__ import annotations
-
 from rackstream.chain.followed_events import FollowedEvents
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block

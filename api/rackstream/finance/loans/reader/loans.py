@@ -1,7 +1,5 @@
 """Reads the loans of clusters that have a Vehicle, and how well they are covered."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Finds a cluster's Vehicle, its loans, and the calls that wait for consent."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from itertools import pairwise
 

@@ -1,7 +1,5 @@
 """Finds until when a Vehicle's call can be made, if the call itself sets a limit."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Final
 

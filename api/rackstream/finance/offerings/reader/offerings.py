@@ -1,7 +1,5 @@
 """Reads the offerings of clusters' shares."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Sequence
 from contextlib import suppress

@@ -4,8 +4,6 @@ A request states the whole specification, including the GPUs and keys of its day
 execute it even if these were replaced while the parties decided.
 """
 
-from __future__ import annotations
-
 import shlex
 from dataclasses import dataclass
 from typing import Final

@@ -1,7 +1,5 @@
 """Reads a Vehicle's pending calls, and whose consent each of them still needs."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace

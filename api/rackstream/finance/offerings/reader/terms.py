@@ -1,7 +1,5 @@
 """Reads a single offering and its terms, for commands."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from rackstream.base.files.config import sha256_of

@@ -1,7 +1,5 @@
 """Finds a cluster's Vehicle: the contract that acts as the issuer of an offered cluster."""
 
-from __future__ import annotations
-
 from rackstream.chain.platform import Platform
 from rackstream.domain.errors import NotFound
 from rackstream.finance.offerings.contract import Vehicle

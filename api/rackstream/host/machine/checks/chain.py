@@ -1,7 +1,5 @@
 """Checks the node, the reporters, the cluster's reports and income, and the gas account."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from typing import Final

@@ -1,7 +1,5 @@
 """Names an announced curtailment beside the problems that it can cause. They remain problems."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final

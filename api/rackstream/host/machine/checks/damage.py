@@ -1,7 +1,5 @@
 """Finds a machine's damaged, missing or inaccessible files, and names the remedy for each."""
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

@@ -1,7 +1,5 @@
 """Finds what waits for a machine's party: its roles' duties, and investors' applications."""
 
-from __future__ import annotations
-
 import httpx
 
 from rackstream.base.http.limited import AsyncLimitedClient

@@ -1,7 +1,5 @@
 """Checks that replaced keys have lost their powers, and that no service uses a revoked one."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final

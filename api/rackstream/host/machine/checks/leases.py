@@ -1,7 +1,5 @@
 """Compares the leases with what only the machine knows: its GPUs, model servers and `access`."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Collection, Iterator, Sequence
 from dataclasses import replace
 from typing import Final

@@ -3,8 +3,6 @@
 A service's state comes from its `/readyz` and `/metrics`, which the alert rules also read.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 import os

@@ -1,7 +1,5 @@
 """Warns of settings that are risky with real money. These are remarks, and never failures."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from rackstream.chain.platform import Platform

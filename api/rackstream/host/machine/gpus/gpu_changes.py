@@ -4,8 +4,6 @@ A node is known by its agent's key. A new key, a reinstallation and a new machin
 same change: one agent's GPUs leave the manifest, and those in the node's file enter it.
 """
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Callable, Mapping, Sequence

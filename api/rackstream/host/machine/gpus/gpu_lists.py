@@ -8,8 +8,6 @@ The file is behind the chain if it came from a backup, or if it was in force onc
 is unknown here. It is then replaced by the registered list, and never scheduled.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress

@@ -4,8 +4,6 @@ A new issuer needs 14 days of notice. Without the old key, a stolen agent key co
 in that time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from typing import Final

@@ -4,8 +4,6 @@ The machine measures for one cluster. If its GPUs move from a cluster that the o
 directly, it stays with that one until the new shares are issued.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from rackstream.base.files.config import read_table

@@ -5,8 +5,6 @@ need seven days, and fewer GPUs in an offered cluster need a vote. Only one chan
 So the repair is registered first and alone, and a later `apply` registers the rest.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Reads each GPU's hourly use from a reporter, for a heat map. The chain has only totals."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

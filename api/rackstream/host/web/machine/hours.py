@@ -1,7 +1,5 @@
 """Draws a cluster's energy use in the most recent hours that have final metrics."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Asks a reporter which hours have modelled energy. This is not recorded on chain."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from rackstream.chain.record.reporter_queries import ModelledEnergy, ReporterQueries

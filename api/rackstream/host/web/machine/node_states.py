@@ -1,7 +1,5 @@
 """Asks a reporter which of a cluster's GPU machines send samples. This is not recorded on chain."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from typing import Final

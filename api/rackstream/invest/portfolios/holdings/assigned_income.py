@@ -1,7 +1,5 @@
 """Finds the income that holders have assigned to a payee, as part of a pledge."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from itertools import chain
 from typing import Final

@@ -6,8 +6,6 @@ statements all use it, so they agree.
 3. As a check, the replayed figures must equal the contract's.
 """
 
-from __future__ import annotations
-
 import asyncio
 from copy import copy
 from fractions import Fraction

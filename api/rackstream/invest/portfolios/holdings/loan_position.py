@@ -1,7 +1,5 @@
 """Computes the position of an account's loans to one cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Tells why an account's shares moved: by a trade, an allotment, or a transfer without a price."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """Computes the position of an account's shares and subscription in one cluster."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from rackstream.domain.formatting import UNIT, dollars

@@ -1,7 +1,5 @@
 """Reads what an account paid for its shares and loans, and what its transfers were worth."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

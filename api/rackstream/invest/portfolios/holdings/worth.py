@@ -12,8 +12,6 @@ A transfer has no price on chain, and does not change the gain:
 A sale takes the same part of every purchase.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum

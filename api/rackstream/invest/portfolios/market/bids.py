@@ -1,7 +1,5 @@
 """Lists an account's bids for whole clusters."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from rackstream.domain.types import ClusterId

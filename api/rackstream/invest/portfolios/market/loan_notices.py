@@ -1,7 +1,5 @@
 """Lists the notices about an account's loans against shares, as borrower and as lender."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from rackstream.domain.formatting import CENT, cents, rough_price, rough_share_count, utc

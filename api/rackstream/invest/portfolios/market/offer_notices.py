@@ -1,7 +1,5 @@
 """Lists the notices about an account's offers: risks to open ones, and those that were taken."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 

@@ -1,7 +1,5 @@
 """Formats an account's open offers and its bids as tables."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from rackstream.domain.formatting import cents, price, shares, utc

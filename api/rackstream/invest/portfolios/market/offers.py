@@ -1,7 +1,5 @@
 """Lists an account's open offers to trade shares, or to lend against them."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import StrEnum
 

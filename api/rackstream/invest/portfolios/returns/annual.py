@@ -1,7 +1,5 @@
 """Computes a whole portfolio's annual return."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

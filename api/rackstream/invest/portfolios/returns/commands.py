@@ -1,7 +1,5 @@
 """`rackstream cluster returns`."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import click

@@ -1,7 +1,5 @@
 """Lists a holder's cash flows in one cluster: trades, daily income, and the proceeds of a sale."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable, Sequence
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """One account's cash flows in a cluster, and the return that they add up to."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum

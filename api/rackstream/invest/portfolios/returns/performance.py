@@ -4,8 +4,6 @@ The difference between the two is the gain at that time. Past values follow the 
 `holdings/worth.py`, at past balance sheets. The holdings are those of the annual return.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Mapping, Sequence
 from copy import copy

@@ -1,7 +1,5 @@
 """Reads the returns of a cluster's investors, or of one account in all its clusters."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial

@@ -1,7 +1,5 @@
 """Defines the REST route of a cluster's returns."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 from typing import Annotated, Final

@@ -1,7 +1,5 @@
 """The JSON models of a cluster's returns."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from pydantic import Field

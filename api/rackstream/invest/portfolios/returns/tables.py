@@ -1,7 +1,5 @@
 """Prints a cluster's returns."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from typing import Final
 

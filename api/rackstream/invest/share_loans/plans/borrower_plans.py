@@ -1,7 +1,5 @@
 """Plans borrowing against shares, repayments, and the release or sale of the collateral."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any, Final

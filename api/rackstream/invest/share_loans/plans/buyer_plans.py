@@ -1,7 +1,5 @@
 """Plans purchases of a loan's collateral, and price cuts in its auction."""
 
-from __future__ import annotations
-
 from rackstream.chain.plan import Plan, Summary
 from rackstream.domain.formatting import UNIT, price, shares, utc
 from rackstream.domain.types import UINT64_MAX, Address

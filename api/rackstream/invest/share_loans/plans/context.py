@@ -1,7 +1,5 @@
 """Provides the chain state and helpers that are needed to plan loans against shares."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, replace
 from functools import wraps

@@ -1,7 +1,5 @@
 """Plans a lender's transactions: offering, calling, forgiving and assigning loans."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from rackstream.chain.contracts import ZERO_ADDRESS

@@ -1,7 +1,5 @@
 """Rebuilds loan offers and each loan's history from ShareLoans events, without doing any I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Final

@@ -3,8 +3,6 @@
 Lists are filtered and sorted from events alone. Only the loans that are shown cost RPC calls.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from itertools import accumulate

@@ -1,7 +1,5 @@
 """Reads offers of loans against shares, and the current state of each loan."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace

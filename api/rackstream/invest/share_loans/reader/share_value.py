@@ -5,8 +5,6 @@ that are written off still earn. If a default has lowered the book value, only t
 do not move the cover.
 """
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass
 

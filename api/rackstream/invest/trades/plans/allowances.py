@@ -1,7 +1,5 @@
 """Plans the approvals that trades need."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from rackstream.chain.contracts import (

@@ -1,7 +1,5 @@
 """Checks whether a trade can succeed, and explains why not. Loans against shares use it too."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import Awaitable, Callable, Iterable

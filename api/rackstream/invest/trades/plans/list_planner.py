@@ -6,8 +6,6 @@
 4. Plan again, because an investor can buy until its offer is cancelled. Then post the new offers.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import astuple, replace
 from typing import Final

@@ -3,8 +3,6 @@
 Neither changes the trade: no offer is cancelled, and no collateral is bought.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Sequence
 from dataclasses import dataclass, replace
 from typing import Final

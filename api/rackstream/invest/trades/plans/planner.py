@@ -1,7 +1,5 @@
 """Turns an offer, a trade or a market order into a plan with its terms."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Mapping, Sequence
 from dataclasses import astuple, dataclass, replace
 from typing import Final

@@ -4,8 +4,6 @@ It compares the price with the market and with the book value. A bad price is a 
 the trader must accept before signing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -4,8 +4,6 @@ The market has no call for that. So the offer is cancelled, and what was left of
 The two steps are never sent together: until the cancellation is mined, others can take shares.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from rackstream.chain.plan import Plan

@@ -1,7 +1,5 @@
 """Checks a service's chain nodes, the contracts, an account's balance for gas, and the clock."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import suppress
 from functools import partial

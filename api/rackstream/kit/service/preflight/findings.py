@@ -1,7 +1,5 @@
 """Defines the results of preflight checks, and prints them."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from dataclasses import dataclass
 from enum import Enum

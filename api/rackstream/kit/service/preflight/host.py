@@ -3,8 +3,6 @@
 In all functions, `service` is the service's name, such as "gateway".
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import asynccontextmanager, suppress

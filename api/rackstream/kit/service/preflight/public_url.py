@@ -1,7 +1,5 @@
 """Calls a service's public URL, as its users do."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final
 

@@ -7,8 +7,6 @@
    price is capped at the service's fee limit, and the daily cost at the service's daily budget.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Computes what transactions cost at current prices."""
 
-from __future__ import annotations
-
 from hashlib import shake_128
 from typing import Final
 

@@ -9,8 +9,6 @@ data as a string. Others have `eth_signTypedData_v4`. The client tries both meth
 on uses the one that worked.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import ssl

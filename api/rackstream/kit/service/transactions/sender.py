@@ -19,8 +19,6 @@ Because transactions are sent one at a time, this process never leaves a gap in 
 service changes its account, the old transactions stay stored under the old account.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from contextlib import AbstractAsyncContextManager, nullcontext

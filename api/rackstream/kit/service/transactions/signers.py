@@ -1,7 +1,5 @@
 """Accounts that sign: with a key in this process, or through a remote signer (`remote_signer`)."""
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from rackstream.chain.transactions import SignedTransaction, Transaction, sign_transaction

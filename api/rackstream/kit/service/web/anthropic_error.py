@@ -3,8 +3,6 @@
 {"type": "error", "error": {"type": "not_found_error", "message": "no cluster here serves 'x'"}}
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 PATHS: Final = ("/v1/messages", "/v1/messages/count_tokens")

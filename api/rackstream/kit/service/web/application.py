@@ -1,7 +1,5 @@
 """Creates a service's web application, with error documents, request log and documentation."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import cache
 from itertools import product

@@ -1,7 +1,5 @@
 """Defines the JSON models of a cluster's specification and meters, which several services share."""
 
-from __future__ import annotations
-
 from pydantic import Field
 
 from rackstream.base.schemas import BigInteger, Hash, Model

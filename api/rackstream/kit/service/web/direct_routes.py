@@ -1,7 +1,5 @@
 """Calls a service's busiest endpoints without FastAPI's routing and dependency resolution."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any
 

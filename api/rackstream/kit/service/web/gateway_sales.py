@@ -1,7 +1,5 @@
 """The JSON of a gateway's sales. Gateways write it, and pages and commands validate it."""
 
-from __future__ import annotations
-
 from typing import Annotated, Final
 
 from pydantic import Field

@@ -4,8 +4,6 @@
  "code": "model_not_found"}
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from http import HTTPStatus
 from typing import Final

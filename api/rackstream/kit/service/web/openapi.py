@@ -1,7 +1,5 @@
 """Helps endpoints to read request bodies within limits, and to document their responses."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from http import HTTPStatus
 from typing import Any

@@ -13,8 +13,6 @@ after 408, 409, 429 and 5xx, unless the header `x-should-retry` forbids it. On t
 Anthropic's API, `type` and `error` follow Anthropic's format (see `anthropic_error`).
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from http import HTTPStatus

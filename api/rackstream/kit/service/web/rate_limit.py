@@ -11,8 +11,6 @@ Behind a trusted proxy, the client IP comes from `X-Forwarded-For`. The trusted 
 uvicorn's variable `FORWARDED_ALLOW_IPS`. By default, only a proxy on the same machine is trusted.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import math
 import time

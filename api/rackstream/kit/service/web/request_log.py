@@ -1,7 +1,5 @@
 """Logs JSON lines to standard error. All lines of a request contain its `request_id`."""
 
-from __future__ import annotations
-
 import logging
 import random
 import sys

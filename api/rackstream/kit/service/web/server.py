@@ -10,8 +10,6 @@ A slow client gets no error response, because it would not read one. The applica
 disconnection, and charges for what was sent until then.
 """
 
-from __future__ import annotations
-
 import asyncio
 import resource
 import signal

@@ -1,7 +1,5 @@
 """Makes other threads wait while one thread has a branch open."""
 
-from __future__ import annotations
-
 import logging
 import threading
 from collections.abc import Iterator

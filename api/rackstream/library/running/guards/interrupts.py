@@ -1,7 +1,5 @@
 """Holds back a KeyboardInterrupt until a step is complete."""
 
-from __future__ import annotations
-
 import signal
 import threading
 from collections.abc import Callable, Iterator

@@ -11,8 +11,6 @@ A GPU is identified by the label serial_number, or else by gpu_uuid, which is of
 A partitioned GPU reports its totals under partition 0, so its other partitions are ignored.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 

@@ -1,7 +1,5 @@
 """Compares a GPU's energy counter with its power readings."""
 
-from __future__ import annotations
-
 from collections import deque
 from typing import Final, NamedTuple
 

@@ -23,8 +23,6 @@ pod's DCGM_FI_DEV_GPU_UTIL covers only that pod. So the line that names no pod i
 An invalid or impossible value is reported and ignored. The remaining values are still used.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from dataclasses import dataclass, field
 from functools import reduce

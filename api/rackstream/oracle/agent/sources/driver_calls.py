@@ -1,7 +1,5 @@
 """Calls a GPU driver with a deadline, because such calls can block for ever."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Callable

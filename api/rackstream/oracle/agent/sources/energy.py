@@ -6,8 +6,6 @@ is in doubt is not counted. The counter of a healthy GPU is passed on unchanged.
 replace a counter that is missing, or far behind them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from pathlib import Path
 from typing import Final, NamedTuple

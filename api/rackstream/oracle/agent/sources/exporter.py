@@ -1,7 +1,5 @@
 """Reads GPUs by requesting metrics from Prometheus exporters and parsing the responses."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import time

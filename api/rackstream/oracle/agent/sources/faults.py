@@ -4,8 +4,6 @@ Samples report such a fault in `xid`. Power capping, software throttling and cor
 are not faults, because the GPU still works as specified.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from contextlib import suppress
 from copy import deepcopy

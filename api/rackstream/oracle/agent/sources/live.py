@@ -5,8 +5,6 @@ A failed reading is repeated soon, and a sample that is due waits for it. If it 
 GPU is down from the first failure until its next successful reading.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

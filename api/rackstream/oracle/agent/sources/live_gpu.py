@@ -5,8 +5,6 @@ short outage. Instead, an outage begins with a sample that has the code `UNAVAIL
 change between healthy and down gets a sample of its own.
 """
 
-from __future__ import annotations
-
 from collections import deque
 
 from rackstream.domain.signing.codec import gpu_id_of

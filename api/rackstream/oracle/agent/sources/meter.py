@@ -1,7 +1,5 @@
 """Defines a meter, which reads live GPUs, and its readings."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Final, Protocol
 

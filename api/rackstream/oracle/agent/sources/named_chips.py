@@ -1,7 +1,5 @@
 """Appends the chip's device id (PDI) to each GPU's name, if the meter cannot read that id."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 

@@ -15,8 +15,6 @@
   hangs counts as down, and does not affect the others.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 import time

@@ -5,8 +5,6 @@
 Each reading is judged alone, so that one bad sensor takes only its own GPU down.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from contextlib import suppress
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ minutes. A scrape can arrive late, so an outage is certain only after `max_age_s
 therefore shows each GPU as it was that long ago, and every outage has its true length.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Sequence

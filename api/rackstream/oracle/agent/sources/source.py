@@ -1,7 +1,5 @@
 """Defines the interface that every source of GPU samples implements."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass
 from typing import Protocol

@@ -1,7 +1,5 @@
 """Replays a recorded trace: returns its samples up to the current time."""
 
-from __future__ import annotations
-
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.telemetry.epochs import EPOCH_MS
 from rackstream.domain.types import EnergySource, GpuId

@@ -4,8 +4,6 @@ Anybody can send dollars to a contract, so a surplus passes. A contract that all
 one balance. It is compared with the debts of all clusters, even if the audit is of only some.
 """
 
-from __future__ import annotations
-
 from rackstream.chain.platform import Platform
 from rackstream.domain.formatting import exact_dollars
 from rackstream.domain.types import Address, ClusterId

@@ -11,8 +11,6 @@ The check of a key is conclusive in any of these cases:
 An x402 payment is compared with its own receipt.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from itertools import chain

@@ -6,8 +6,6 @@
 - Otherwise a difference fails the audit, and comes with the command that moves its dispute on.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import NamedTuple

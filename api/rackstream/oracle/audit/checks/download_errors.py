@@ -1,7 +1,5 @@
 """Describes why a download from a reporter or a gateway failed."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Final
 

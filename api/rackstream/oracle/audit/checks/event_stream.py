@@ -1,7 +1,5 @@
 """Reads the events of several contracts in their order on chain, each with its block's time."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Mapping, Sequence
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """Compares two sets of a cluster's hourly metrics, line by line."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from pydantic.alias_generators import to_camel

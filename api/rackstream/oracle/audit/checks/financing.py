@@ -9,8 +9,6 @@
    holders. Compare this split with the Vehicle's event and with what each contract received.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import AsyncIterator, Iterator, Sequence
 from dataclasses import dataclass, field

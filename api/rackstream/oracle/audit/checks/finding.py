@@ -1,7 +1,5 @@
 """The results of an audit: one finding for each thing that it compared or could not compare."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import StrEnum

@@ -5,8 +5,6 @@ The income must agree to the last fraction of a unit. A difference therefore sho
 or a changed figure, however small.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass, field

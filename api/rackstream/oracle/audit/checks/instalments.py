@@ -1,8 +1,6 @@
 """Replays the daily instalments in which a Waterfall of contract release 0.9.0 passes a long
 payment to the share. No other release has them."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, field
 from typing import Final

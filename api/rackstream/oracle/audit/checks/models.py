@@ -8,8 +8,6 @@ Step 3 trusts the model server's own report, which the gateway forwards. So the 
 weights that were deployed by mistake. It cannot detect an operator who lies.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass
 from urllib.parse import quote

@@ -1,8 +1,6 @@
 """Recomputes each release and refund of prepaid revenue from its schedule, and checks that the
 contract holds the rest."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import replace

@@ -10,8 +10,6 @@ the folder or its subfolders is read. Each must hold one of these responses, or 
 The audit checks each Merkle root against the chain, and each signature against the gateway's key.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

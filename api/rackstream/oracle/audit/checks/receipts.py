@@ -7,8 +7,6 @@
    Receipts are private, so a payer can check only the amount collected from that payer.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import AsyncIterator, Iterator, Sequence
 from dataclasses import dataclass, field

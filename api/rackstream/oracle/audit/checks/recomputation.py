@@ -3,8 +3,6 @@
 The code does no I/O, so it can run in worker processes. Hours split into shards use `shards.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import lru_cache

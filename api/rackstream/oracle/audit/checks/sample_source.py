@@ -12,8 +12,6 @@ saved in a folder, so that a later audit needs no reporter. These are its files 
 A reporter's archive has proposals and GPUs under the same names, and shards as Parquet files.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress

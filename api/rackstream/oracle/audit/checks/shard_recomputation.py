@@ -4,8 +4,6 @@ These functions run in other processes or on other machines, and hold one shard 
 compute the Merkle tree and the sums in the simplest way, not with the reporters' optimised code.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 If a repayment differs from the replay, the replay adopts the amounts on chain and continues.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import AsyncIterator, Mapping, Sequence
 from dataclasses import dataclass

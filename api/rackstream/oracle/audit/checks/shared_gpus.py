@@ -1,7 +1,5 @@
 """Warns of GPUs that two clusters list. Each manifest is first checked against its root."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection
 from contextlib import suppress

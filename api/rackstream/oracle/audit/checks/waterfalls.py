@@ -6,8 +6,6 @@ needs an archive node. Without one, the lenders' amounts are listed as unchecked
 are still checked, on the assumption that the lenders received the right amounts.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final

@@ -4,8 +4,6 @@ and in which hours a cluster's manifests listed the GPU.
 All methods require an epoch that has begun, and raise Unavailable or ChainError.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from typing import Final

@@ -1,7 +1,5 @@
 """Verifies the chip proofs from which a shard's root was computed, without trusting reporters."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from concurrent.futures import Executor

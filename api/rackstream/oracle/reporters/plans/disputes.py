@@ -1,7 +1,5 @@
 """Plans the transactions that open and settle disputes of reporters' metrics."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from pydantic_core import from_json

@@ -1,7 +1,5 @@
 """Plans the registration, keys and bonds of reporters, and changes of the reporter set."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from rackstream.chain.plan import Plan, unrepeated

@@ -1,7 +1,5 @@
 """Defines the endpoint from which keepers and lessees get lease statements."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from fastapi import APIRouter, Path, Query, Request

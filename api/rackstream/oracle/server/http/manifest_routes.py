@@ -1,7 +1,5 @@
 """Defines the endpoints for manifests that are too large for one request."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Annotated, Any, Final
 

@@ -1,7 +1,5 @@
 """Defines the endpoint that reports the state of a cluster's GPU machines (nodes)."""
 
-from __future__ import annotations
-
 from dataclasses import asdict
 from typing import Annotated
 

@@ -1,7 +1,5 @@
 """Defines the endpoints for other reporters. Nothing here is secret; peers verify every answer."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from fastapi import APIRouter, Path, Query, Request, Response

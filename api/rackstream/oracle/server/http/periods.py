@@ -1,7 +1,5 @@
 """Reads the period of a time series from a query, in the forms that people send."""
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, datetime
 from typing import Annotated, Final

@@ -1,7 +1,5 @@
 """Defines the endpoints for challenges, for chips' proofs, and for listing GPUs without a proof."""
 
-from __future__ import annotations
-
 from typing import Annotated, Final
 
 from fastapi import APIRouter, Path, Query, Request, Response

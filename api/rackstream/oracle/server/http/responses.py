@@ -1,7 +1,5 @@
 """Converts results to the response models in `schemas`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -1,8 +1,6 @@
 """Defines the public endpoints. Each parses the request, calls one function and builds the
 response."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Annotated, Final
 

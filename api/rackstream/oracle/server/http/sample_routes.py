@@ -1,7 +1,5 @@
 """Defines the endpoints that accept samples, on a reporter and on its ingestion workers."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from collections.abc import Sequence

@@ -4,8 +4,6 @@ Integers that can exceed 2^53 − 1 are strings; hashes and signatures are hexad
 times are Unix seconds (`…At`, `from`, `to`) or milliseconds (`…Ms`).
 """
 
-from __future__ import annotations
-
 from typing import Annotated, Literal
 
 from pydantic import Field

@@ -1,7 +1,5 @@
 """Serves an epoch's shards over HTTP to peers and auditors, who verify every response."""
 
-from __future__ import annotations
-
 from typing import Annotated, Final
 
 from fastapi import APIRouter, Path, Request, Response

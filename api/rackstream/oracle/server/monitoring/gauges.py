@@ -1,7 +1,5 @@
 """Refreshes the gauges of clusters and of the account, so that a scrape reads nothing."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from contextlib import suppress

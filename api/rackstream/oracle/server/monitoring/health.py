@@ -1,7 +1,5 @@
 """Defines `Health`, the result of a reporter's readiness checks."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final

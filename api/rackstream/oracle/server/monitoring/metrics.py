@@ -1,7 +1,5 @@
 """The metrics that a reporter exports to Prometheus."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 
 from prometheus_client import Gauge

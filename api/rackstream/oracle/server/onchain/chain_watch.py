@@ -1,7 +1,5 @@
 """The chain's current state, read once per block and shared by all components of the process."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from contextlib import suppress

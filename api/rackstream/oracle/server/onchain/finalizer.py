@@ -14,8 +14,6 @@ Anybody may call `finalize`, and one call is enough, so the reporters take turns
    `kit/service/finalizing.py` keeps a long backlog from overrunning an acceptance test.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Estimates the daily gas use of a reporter that has no transaction history yet."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from rackstream.chain.contracts import ClusterRegistry, MetricsOracle

@@ -14,8 +14,6 @@ If there is no report to send, finalize metrics whose dispute window is over (`f
 `api/rackstream/kit/service/transactions` gets the transactions mined.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from dataclasses import dataclass

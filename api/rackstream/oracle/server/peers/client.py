@@ -1,7 +1,5 @@
 """HTTP client for the other reporters. Callers must verify or recompute everything it returns."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Final
 

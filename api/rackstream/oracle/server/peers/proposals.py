@@ -14,8 +14,6 @@ quorum, and makes the proposer liable for a wrong report. The batches need no si
 peer signs only if they reproduce the report.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -1,8 +1,6 @@
 """Decides which GPUs of a shard have valid proofs, by the rules in
 `domain.attestation.admission`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from typing import Final

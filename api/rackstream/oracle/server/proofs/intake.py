@@ -11,8 +11,6 @@
 Each report is then verified separately. Proofs from a peer skip 5 and 6, which the peer checked.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping, Sequence

@@ -10,8 +10,6 @@ After a failure, the batches are still in the database, and the next attempt com
 A restored database archives its hours again, which never takes a batch out of a file.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import suppress

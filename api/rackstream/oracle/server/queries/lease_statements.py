@@ -10,8 +10,6 @@ Statements need not be stored: the same hours always give the same statement, an
 settles each hour only once.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Mapping

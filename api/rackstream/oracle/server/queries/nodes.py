@@ -1,7 +1,5 @@
 """Finds the GPU machines that send no samples. A large cluster's result is cached for 30 s."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final
 

@@ -14,8 +14,6 @@
    metrics. A refutation needs those batches, and the dishonest signers do not disclose them.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence

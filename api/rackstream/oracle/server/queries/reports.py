@@ -1,7 +1,5 @@
 """Answers queries about clusters and reports, from the chain and the database."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass

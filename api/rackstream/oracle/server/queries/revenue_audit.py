@@ -4,8 +4,6 @@ related parties.
 Every query reads from the chain. `rackstream.oracle.audit.revenue_auditor` has the rules.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final
 

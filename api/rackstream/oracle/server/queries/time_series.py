@@ -1,8 +1,6 @@
 """Computes time series of availability, utilisation and energy. It uses the stored sums of closed
 epochs where it can, and the raw samples otherwise."""
 
-from __future__ import annotations
-
 import asyncio
 from bisect import bisect_left
 from collections.abc import Collection, Iterable, Mapping, Sequence

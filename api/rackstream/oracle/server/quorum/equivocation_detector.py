@@ -11,8 +11,6 @@
 `/v1/equivocations` serves the proofs, in the form that the contract accepts.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable, Sequence

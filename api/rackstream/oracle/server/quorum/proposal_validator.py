@@ -22,8 +22,6 @@ If several clusters fail, the refusal names the one with the lowest id. If the e
 condition 7 is checked before 5 and 6.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass
 from functools import partial

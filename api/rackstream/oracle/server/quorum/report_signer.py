@@ -1,7 +1,5 @@
 """Signs reports, and ensures that this reporter never signs conflicting reports in one round."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass
 

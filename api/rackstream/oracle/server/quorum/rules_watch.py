@@ -4,8 +4,6 @@ Every 15 seconds, the reporter compares each peer's schedule (`rules` at `/ready
 from the epoch being reported onwards. A difference is logged, and stays in the metrics until fixed.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Reads batches wherever they are: in the database, or in the archive."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Collection
 from typing import Final

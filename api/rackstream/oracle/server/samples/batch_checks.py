@@ -1,7 +1,5 @@
 """Checks a batch of samples against the chain. For a batch's other checks, see `ingest`."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from rackstream.base.clock import Clock

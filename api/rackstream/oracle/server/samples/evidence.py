@@ -4,8 +4,6 @@ A proposal identifies its samples either by batch ids (`listed_evidence`) or by 
 shards (`sharded_evidence`). The version of the rules decides which.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final, Protocol

@@ -25,8 +25,6 @@ Large requests run checks 1 and 2 in `workers`, which use extra processes for la
 state is in the database, so several processes can accept batches.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Sequence

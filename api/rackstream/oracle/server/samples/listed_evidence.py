@@ -1,8 +1,6 @@
 """The samples behind a report under rules versions 1 and 2. There, a proposal lists every batch,
 and all samples form one Merkle tree without shards. That scales to about 10,000 GPUs."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import OrderedDict
 from collections.abc import Collection, Mapping, Sequence

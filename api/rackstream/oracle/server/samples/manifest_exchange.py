@@ -7,8 +7,6 @@ Every two minutes, or 15 seconds on the local chain:
 3. If no peer has a manifest, log this once.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from contextlib import suppress

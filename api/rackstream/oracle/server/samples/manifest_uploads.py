@@ -3,8 +3,6 @@
 Pages are kept only in memory. After a restart, the sender must upload all pages again.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Final
 

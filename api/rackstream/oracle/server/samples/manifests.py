@@ -9,8 +9,6 @@ This discards no samples, because a reporter accepts none without the manifest. 
 have the manifest refuses to sign such a report.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Sequence, Sized

@@ -7,8 +7,6 @@
   shards, because their proposals refer to individual batches by id.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Sequence
 from contextlib import suppress

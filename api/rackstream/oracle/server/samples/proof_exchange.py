@@ -1,7 +1,5 @@
 """Downloads the chip proofs of a peer's shard, and the manifests needed to verify them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

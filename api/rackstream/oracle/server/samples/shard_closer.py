@@ -9,8 +9,6 @@
 Requests for the same epoch run one at a time, so that a retry reuses the first request's results.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import OrderedDict
 from collections.abc import Collection, Iterator, Mapping, Sequence

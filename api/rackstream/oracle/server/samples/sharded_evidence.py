@@ -11,8 +11,6 @@ If two reporters have the same roots, they exchange no samples. If a shard's roo
 In an attested cluster, reporters exchange the chips' proofs in the same way.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress

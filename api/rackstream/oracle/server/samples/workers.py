@@ -4,8 +4,6 @@ Work on numpy arrays always runs in a thread. It releases the GIL, and copying i
 process would take longer than the work itself.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import multiprocessing

@@ -4,8 +4,6 @@ These need the hardware, the shares, the loans and the forecast, but no addresse
 prospectus. Loans need no `[offering]` either: a share then costs its part of the hardware.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path

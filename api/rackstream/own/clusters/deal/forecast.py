@@ -1,7 +1,5 @@
 """The section `[forecast]` of a cluster file, and the documents that publish it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace

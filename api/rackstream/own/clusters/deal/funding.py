@@ -4,8 +4,6 @@ Loans pay for as much as their terms allow, and shares for the rest. Every outlo
 cluster, every warning about missing money, and the deals on a local chain use this one rule.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from fractions import Fraction

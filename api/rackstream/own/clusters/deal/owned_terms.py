@@ -4,8 +4,6 @@ Such a cluster gets an offering's protections from a token issue (`../token_issu
 is its sponsor, supplier, operator and only subscriber. This module derives the offering's terms.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Finds an issuer's terms that raise the return, and are far from those of the template."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from fractions import Fraction
 from typing import Final, NamedTuple

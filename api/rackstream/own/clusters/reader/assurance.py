@@ -1,7 +1,5 @@
 """How well a cluster's GPUs are proven to exist, with the wording for pages and commands."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 

@@ -9,8 +9,6 @@ Up to 32 calls are batched into one request (`chain.batches`). A cluster takes a
 account takes one call for each cluster in which it may hold shares (see `HeldClusters`).
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Coroutine, Iterable, Sequence
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Computes the figures that the cluster pages show. Amounts are in 10⁻⁶ dollars."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from fractions import Fraction

@@ -4,8 +4,6 @@ Since contract release 0.9.0, each operator is paid for its own hours. Older Wat
 running costs to the role, so whoever is in office can withdraw them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import compress

@@ -1,7 +1,5 @@
 """Reads a cluster's registration and issuer from the registry."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 
 from rackstream.chain.contracts import At, Contract

@@ -1,7 +1,5 @@
 """Plans the transactions that claim a holder's income or change the holder's payee."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress

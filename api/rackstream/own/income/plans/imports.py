@@ -5,8 +5,6 @@ account may import a cluster's statements. Each payment's nonce is fixed in adva
 which an interrupted import's payments may still wait are used up first.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import replace

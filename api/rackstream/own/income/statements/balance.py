@@ -1,7 +1,5 @@
 """Finds a table's running balance, which shows independently what each row added."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final

@@ -1,7 +1,5 @@
 """The user's settings for facts that a table leaves open."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

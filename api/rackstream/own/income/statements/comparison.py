@@ -6,8 +6,6 @@ of two exports has no references, the same day and amount stop the import. So do
 reference that has probably grown (`days.py`), and a row that names a paid reference.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace

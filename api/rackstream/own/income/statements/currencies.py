@@ -1,7 +1,5 @@
 """Refuses amounts that are not US dollars. No option accepts them: a filter must leave them out."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from typing import Final

@@ -9,8 +9,6 @@ Such a row is known by its amount, so it looks new when it grows. For each day:
 4. All other rows are new.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence

@@ -4,8 +4,6 @@ In a known export format, the format defines each row's kind. In any other table
 unless its kind or status says otherwise, and `reconciliation.py` then asks about every other value.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field

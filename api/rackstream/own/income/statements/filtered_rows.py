@@ -8,8 +8,6 @@ of the filter, and so has a booking in a double-entry ledger.
 if a refund names its reference.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Collects warnings and doubts, so that each kind appears once however many rows it concerns."""
 
-from __future__ import annotations
-
 from rackstream.domain.formatting import abridged
 
 _Cases = dict[str, list[tuple[str, str]]]

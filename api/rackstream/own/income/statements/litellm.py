@@ -6,8 +6,6 @@ that row by key, user or model. Its header has `entity_id`, or `Team ID` and the
 versions.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Hashable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Keeps one import of sales from counting a request twice, within a file or across files."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 
 from rackstream.base.tables.header import shown

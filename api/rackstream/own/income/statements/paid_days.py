@@ -8,8 +8,6 @@
    This holds whatever the first two steps have found.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Reads the days that each row of a table covers."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from itertools import islice

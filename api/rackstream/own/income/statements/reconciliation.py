@@ -5,8 +5,6 @@ mere doubt needs `--expect`. Balances, totals, groups and transfers are found by
 they need no known words. A fact that raises no doubt is only a note.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence

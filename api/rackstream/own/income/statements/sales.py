@@ -1,7 +1,5 @@
 """Adds up LiteLLM's files to one line for each finished day and model. Days are in UTC."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter, defaultdict
 from collections.abc import Collection, Sequence

@@ -1,7 +1,5 @@
 """Defines `rackstream application`, which sends KYC decisions to the admission service."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

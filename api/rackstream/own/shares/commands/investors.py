@@ -1,7 +1,5 @@
 """Defines `rackstream investor`, which admits wallets so that they can receive shares."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Defines the command `rackstream legal-order`, which handles forced transfers and recoveries."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import click

@@ -1,7 +1,5 @@
 """Defines the command `rackstream pledge`, which pledges shares and releases them."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import click

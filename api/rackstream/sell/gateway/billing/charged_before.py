@@ -1,7 +1,5 @@
 """Lets a client retry for free if the gateway crashed after charging and before answering."""
 
-from __future__ import annotations
-
 from rackstream.domain.payments.receipts import Receipt
 from rackstream.domain.payments.work import Work
 from rackstream.domain.payments.x402 import PaymentResponse, network_of

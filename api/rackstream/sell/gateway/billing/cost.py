@@ -1,7 +1,5 @@
 """Defines a request's lowest and highest cost, against which its payment is checked."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 

@@ -1,7 +1,5 @@
 """Reads the credentials in a request's headers: an API key, or a token for reading receipts."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -7,8 +7,6 @@ When a commit fails, its outcome is unknown. Every request that waited for it fa
 written until `on_failure` has reloaded the state from the database.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Final

@@ -1,7 +1,5 @@
 """The minimum amounts at which a collection or an x402 payment is worth its gas."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 

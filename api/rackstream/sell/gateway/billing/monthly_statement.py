@@ -1,7 +1,5 @@
 """Writes a customer's spending in one month as CSV."""
 
-from __future__ import annotations
-
 import csv
 from collections import defaultdict
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Estimates a gateway's daily transactions, which the gas forecast uses until it has real data."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from rackstream.domain.types import DAY_SECONDS

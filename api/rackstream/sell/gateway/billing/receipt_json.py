@@ -1,7 +1,5 @@
 """Converts receipts to and from JSON, for the database and for responses."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any

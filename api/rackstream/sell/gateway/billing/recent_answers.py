@@ -10,8 +10,6 @@ serves each receipt only once. Otherwise, a client could get an answer that is t
 again and again for free.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import OrderedDict

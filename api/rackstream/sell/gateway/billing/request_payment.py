@@ -1,7 +1,5 @@
 """Defines the interface that all payment methods implement, and the class that writes receipts."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final, Protocol
 

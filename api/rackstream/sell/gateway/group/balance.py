@@ -4,8 +4,6 @@ A partition's load is its number of recent requests. With little traffic, all pa
 equal. Processes above the mean load release partitions, which go to the least loaded processes.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from math import sqrt

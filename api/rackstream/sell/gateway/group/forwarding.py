@@ -8,8 +8,6 @@ Unpaid requests and x402 payments both go to the process that owns the partition
 process quotes a price in its 402 response, and later checks the payment against that price.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hmac
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Serves requests that another process of this gateway forwards over a connection (a link)."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from itertools import chain

@@ -6,8 +6,6 @@ kind, a request number, the lengths of head and body, the head (a list of lines)
 To save system calls, all frames of one event loop iteration are written together.
 """
 
-from __future__ import annotations
-
 import asyncio
 import struct
 from collections.abc import Iterable, Sequence

@@ -13,8 +13,6 @@ collection loops. Twice a second, each process:
 5. Recovers the state of its new partitions, as after a restart, and then serves them.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable, Sequence

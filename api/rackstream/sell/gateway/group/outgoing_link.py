@@ -1,7 +1,5 @@
 """Forwards clients' requests over a link to another process, and relays the responses."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from itertools import chain, count

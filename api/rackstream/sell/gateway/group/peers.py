@@ -1,7 +1,5 @@
 """Manages the connections to the other processes of a gateway."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Shares request counts, server load and large debts between a gateway's processes."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Defines the formats in which a model server's answer is sent to the customer."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final, Protocol
 

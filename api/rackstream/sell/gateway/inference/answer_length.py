@@ -10,8 +10,6 @@ context. Without `max_tokens`:
 If the operator sets `DEFAULT_MAX_TOKENS`, that fixed length replaces these three steps.
 """
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from rackstream.domain.payments.prices import MILLION, Price

@@ -4,8 +4,6 @@ All servers follow OpenAI's protocol, but differ in details.
 `tests/support/gateway/model_servers.py` lists the servers that these rules were checked with.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass

@@ -8,8 +8,6 @@
 | rejects it for another reason | no other server: the request is invalid |
 """
 
-from __future__ import annotations
-
 from rackstream.sell.gateway.inference.answers import CONTEXT_EXCEEDED, lacks_tools
 from rackstream.sell.gateway.inference.fleet import Choice, ServedModel
 from rackstream.sell.gateway.inference.model_info import ModelInfo

@@ -1,7 +1,5 @@
 """Cancels a request when its client disconnects or its answer takes too long."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from types import TracebackType

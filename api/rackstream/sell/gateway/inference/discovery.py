@@ -5,8 +5,6 @@ extension `bazaar`. There, `info` has an example request, and `schema` is a JSON
 accept `info`. The prices in the response are those of the example request.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

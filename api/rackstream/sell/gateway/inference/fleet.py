@@ -24,8 +24,6 @@ first. They are ranked by:
 `router` chooses among the best.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Iterable, Mapping, Sequence

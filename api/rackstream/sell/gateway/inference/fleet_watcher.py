@@ -1,7 +1,5 @@
 """Reads the fleet file again when it changes, so that prices and servers need no restart."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from pathlib import Path

@@ -4,8 +4,6 @@ A file's header does not show whether the rest is damaged, or whether this serve
 The server's error does not say which image it means. So each image is sent alone.
 """
 
-from __future__ import annotations
-
 import re
 from http import HTTPStatus
 from typing import Final

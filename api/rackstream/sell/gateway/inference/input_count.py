@@ -4,8 +4,6 @@ Only text is counted by the server. llama.cpp would skip images, and others woul
 without payment.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

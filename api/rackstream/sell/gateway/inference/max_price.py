@@ -1,7 +1,5 @@
 """Applies a customer's price limit: OpenRouter's request field `provider.max_price`."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from decimal import Decimal

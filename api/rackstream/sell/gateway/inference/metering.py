@@ -9,8 +9,6 @@ tokenizer. Without one, it uses an estimate that is below any tokenizer's count.
 counted the prompt in advance, that count is used for the input.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 

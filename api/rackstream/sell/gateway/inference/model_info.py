@@ -13,8 +13,6 @@ If a model's owner has signed a statement about it, its servers are also asked w
 have loaded (`ReportedWeights`). Whatever a server does not report stays unknown.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import secrets

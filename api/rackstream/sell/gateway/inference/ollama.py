@@ -7,8 +7,6 @@ Ollama has no tokenizer endpoint. To count a prompt's tokens, the gateway reques
 answer. This costs little, because Ollama caches the prompt and reuses it for the real answer.
 """
 
-from __future__ import annotations
-
 import base64
 import struct
 from collections.abc import Iterator, Mapping

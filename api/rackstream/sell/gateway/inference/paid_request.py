@@ -8,8 +8,6 @@
 4. A stream is charged while it is sent (`streamed_answer`).
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from collections.abc import Awaitable, Callable, Sequence

@@ -6,8 +6,6 @@ the gateway ignores their count: a prompt is cached as far as it continues an ea
 same payer at the same server.
 """
 
-from __future__ import annotations
-
 from hashlib import blake2s
 from typing import Final
 

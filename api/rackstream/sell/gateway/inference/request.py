@@ -1,7 +1,5 @@
 """Parses requests of OpenAI's and Anthropic's protocols, and prepares them for the model server."""
 
-from __future__ import annotations
-
 import string
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace

@@ -5,8 +5,6 @@ not charged. They do not cause an error either, because official clients add fie
 release. A response header names them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Mapping
 from typing import Any, Final
 

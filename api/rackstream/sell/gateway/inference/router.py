@@ -9,8 +9,6 @@ checksum for each recent prompt, in memory. One process serves all of a payer's 
 processes need not share their checksums.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from itertools import count
 from typing import Final, NamedTuple

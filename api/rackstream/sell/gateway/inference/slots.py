@@ -8,8 +8,6 @@ A stream cannot move once it has begun. So it waits for a busy server rather tha
 of one that has just failed.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Sequence

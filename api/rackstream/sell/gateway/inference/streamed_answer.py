@@ -5,8 +5,6 @@ share the next write. So the gateway can collect payment for all that it sent, e
 is killed. An interrupted answer is charged up to where it stopped.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from collections.abc import AsyncGenerator, Awaitable, Callable

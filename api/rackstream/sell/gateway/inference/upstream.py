@@ -9,8 +9,6 @@ sends a request that is known to be valid, and then repeats the original request
 succeeds and the original fails again, the original counts as invalid.
 """
 
-from __future__ import annotations
-
 import asyncio
 import errno
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping

@@ -12,8 +12,6 @@ be found:
 3. From then on, the figure follows the hits that the cluster bills.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Final
 

@@ -4,8 +4,6 @@ It only reads: nothing is written to the chain or the database, and nothing is s
 becomes a finding, and the next step runs.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from dataclasses import dataclass
 from functools import partial

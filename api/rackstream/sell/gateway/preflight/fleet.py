@@ -1,7 +1,5 @@
 """Checks a fleet's model servers, and checks its clusters and quotes against the chain."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Checks the stablecoin: whether it can be transferred, and the gateway's own balance."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Mapping, Sequence
 from typing import Final
 

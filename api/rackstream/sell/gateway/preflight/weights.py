@@ -1,7 +1,5 @@
 """Checks that model servers report the same weights as the model's owner has published."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import suppress
 from typing import Final

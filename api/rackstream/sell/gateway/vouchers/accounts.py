@@ -8,8 +8,6 @@ A payer's channels are read before its balance. A collection between the two rea
 subtracted twice. That is safe, whereas the opposite order would overstate the payer's money.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable, Collection, Mapping

@@ -16,8 +16,6 @@ After a crash, the process resends the stored batch. That cannot collect anythin
 are running totals, and the batch states how much of each voucher was collected before.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Lets a key's requests wait in turn until its earlier ones have ended or are collected."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress

@@ -20,8 +20,6 @@ A lock counts only while it has enough confirmations and does not expire soon. O
 is treated as ordinary balance, because expiry or a reorganisation would return it to the balance.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime

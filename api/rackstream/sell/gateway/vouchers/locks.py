@@ -9,8 +9,6 @@ The queue is kept only in memory. Losing a lock in a restart costs nothing, beca
 sends it again. Transactions that were already sent are still mined.
 """
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass
 from typing import Final

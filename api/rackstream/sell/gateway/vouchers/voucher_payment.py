@@ -1,7 +1,5 @@
 """Pays for a request from a channel of InferencePayments, by voucher or API key."""
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 from dataclasses import replace

@@ -14,8 +14,6 @@ After a crash, the process continues with the stored batch. Sending a batch twic
 twice: the stablecoin accepts an authorisation only once.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from contextlib import suppress

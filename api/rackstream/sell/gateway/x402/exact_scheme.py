@@ -16,8 +16,6 @@ payment is accepted even if a third party submitted the transfer (`external_sett
 gateway then refunds the unused part (`refunds.py`).
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import Final
 

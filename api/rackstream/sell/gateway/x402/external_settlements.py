@@ -11,8 +11,6 @@ Anybody can copy such a payment from the chain, and the gateway serves whoever p
 But the refund of any unused amount always goes to the payer.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final

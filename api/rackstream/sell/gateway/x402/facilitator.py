@@ -6,8 +6,6 @@ to anybody else is a plain transfer. This gateway pays its gas, so the recipient
 `payees`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import KW_ONLY, dataclass
 from typing import Any, Final

@@ -8,8 +8,6 @@
 3. Failed database writes are retried. After a crash, the next process releases all reservations.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection
 from typing import Final

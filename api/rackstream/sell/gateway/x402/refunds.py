@@ -12,8 +12,6 @@ income. The settler cannot credit the payer, so the gateway refunds from its own
 3. A refund is complete once it has enough confirmations.
 """
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass
 from typing import Final

@@ -11,8 +11,6 @@ If settling takes too long, the customer is told that the payment is pending. If
 already settled the payment, its unused part is refunded. An x402 receipt names no session key.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 from rackstream.base.store.journal import JournalEntry

@@ -1,7 +1,5 @@
 """Reads a cluster's calendar, and limits its offers to the GPUs that are really free."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Caches leases and their prices by block, for the pages and the REST API."""
 
-from __future__ import annotations
-
 from rackstream.chain.leases.book import LeaseBook, LeaseReader, PostedLeaseOffer
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block

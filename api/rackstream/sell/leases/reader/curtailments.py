@@ -1,7 +1,5 @@
 """Reads curtailments: hours in which an operator switches GPUs off to relieve the power grid."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from fractions import Fraction

@@ -1,7 +1,5 @@
 """Asks a reporter which of a cluster's GPUs are failing."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final

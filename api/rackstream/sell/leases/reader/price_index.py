@@ -10,8 +10,6 @@
    above that price. Otherwise there is no index.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from itertools import accumulate

@@ -6,8 +6,6 @@
    hours, ask again for a shorter period, for which a quorum has data.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Defines the command `rackstream model`, which registers models and manages their royalties."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final

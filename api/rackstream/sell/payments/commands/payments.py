@@ -1,7 +1,5 @@
 """Defines the command `rackstream payment`, which manages balances and payments for inference."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final

@@ -1,8 +1,6 @@
 """An httpx transport built on `http.pool`. It needs far less CPU time than httpx's own, but does
 not stream responses."""
 
-from __future__ import annotations
-
 import asyncio
 
 import httpx

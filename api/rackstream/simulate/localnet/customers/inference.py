@@ -5,8 +5,6 @@ gateway may have charged for the first attempt without delivering the answer. Th
 can therefore be higher than the sum of the customers' bills.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Simulates customers who pay for leased GPU time after the oracle has measured it."""
 
-from __future__ import annotations
-
 from rackstream.chain.contracts import DecodedEvent, Waterfall
 from rackstream.chain.views import IncomeKind
 from rackstream.domain.signing.hashing import keccak256

@@ -4,8 +4,6 @@ A trace often covers only one busy hour, so its timeline is stretched to fit. Ev
 selected. This keeps the requests' order and lengths, and the peaks of the load.
 """
 
-from __future__ import annotations
-
 from array import array
 from dataclasses import dataclass
 

@@ -5,8 +5,6 @@ customer pays the operator by invoice. The operator passes the money on to the c
 of the model and tokens. `docs/demo.md` has the sources of the price and the throughput.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 

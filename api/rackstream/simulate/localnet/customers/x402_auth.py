@@ -4,8 +4,6 @@ Real customers use the official x402 client. The demo cannot: that client uses t
 which can be days ahead of a replayed chain.
 """
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import AsyncGenerator, Awaitable, Callable
 

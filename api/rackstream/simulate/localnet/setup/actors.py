@@ -1,7 +1,5 @@
 """Sends transactions for the local test accounts, and admits and funds these accounts."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from dataclasses import astuple

@@ -1,7 +1,5 @@
 """Announces the names of the example clusters' parties, and the gateway's URL."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import replace
 

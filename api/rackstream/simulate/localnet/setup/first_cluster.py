@@ -1,7 +1,5 @@
 """Sets up the platform and its first cluster. That cluster's GPUs are those in the trace."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Funds the customers, and signs the operator's prices for the gateway."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from rackstream.domain.payments.prices import Price, Quote, SignedQuote

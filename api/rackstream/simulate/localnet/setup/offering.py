@@ -4,8 +4,6 @@ Each step is signed by the party that would sign it in reality. The steps advanc
 by OFFERING_SECONDS in total.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Mapping
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Posts the standing offers of `rackstream up`, for shares, loans against shares, and GPUs."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial

@@ -1,8 +1,6 @@
 """Sets up two more clusters for `rackstream up`. The second cluster is live and attested. The third
 is an open offering."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Deploys the contracts, gives the local accounts their roles, and registers the reporters."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from rackstream.chain import deployments, roles

@@ -1,7 +1,5 @@
 """Let stored transactions serve purposes other than reports, and index the pending rows."""
 
-from __future__ import annotations
-
 import sqlalchemy as sa
 from alembic import op
 

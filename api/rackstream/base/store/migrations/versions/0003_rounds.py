@@ -1,7 +1,5 @@
 """Store the round in which a report was agreed on."""
 
-from __future__ import annotations
-
 import sqlalchemy as sa
 from alembic import op
 

@@ -1,7 +1,5 @@
 """Store the reports that other reporters signed."""
 
-from __future__ import annotations
-
 import sqlalchemy as sa
 from alembic import op
 

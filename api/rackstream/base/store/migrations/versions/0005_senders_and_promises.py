@@ -1,7 +1,5 @@
 """Store each transaction's sender. Allow storing a decision to sign before the signature exists."""
 
-from __future__ import annotations
-
 import sqlalchemy as sa
 from alembic import op
 

@@ -1,7 +1,5 @@
 """Add a flag for figures that are under dispute."""
 
-from __future__ import annotations
-
 import sqlalchemy as sa
 from alembic import op
 

@@ -1,7 +1,5 @@
 """Create the gateway's tables, and give the columns of `identity` names that fit any service."""
 
-from __future__ import annotations
-
 import sqlalchemy as sa
 from alembic import op
 

@@ -1,7 +1,5 @@
 """Create the tables for x402 payments of the scheme `exact`, and their batches."""
 
-from __future__ import annotations
-
 import sqlalchemy as sa
 from alembic import op
 

@@ -1,7 +1,5 @@
 """Create the table for refunds of externally settled x402 payments."""
 
-from __future__ import annotations
-
 import sqlalchemy as sa
 from alembic import op
 

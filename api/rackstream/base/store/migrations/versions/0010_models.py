@@ -1,7 +1,5 @@
 """Store the registered model of each charge. Existing charges have none."""
 
-from __future__ import annotations
-
 import sqlalchemy as sa
 from alembic import op
 

@@ -1,7 +1,5 @@
 """Store the gas that each mined transaction used. It stays unknown for older transactions."""
 
-from __future__ import annotations
-
 import sqlalchemy as sa
 from alembic import op
 

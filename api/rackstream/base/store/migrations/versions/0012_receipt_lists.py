@@ -1,7 +1,5 @@
 """Create the indexes for a customer's receipts, and for batches by root and by time."""
 
-from __future__ import annotations
-
 from alembic import op
 
 revision = "0012"

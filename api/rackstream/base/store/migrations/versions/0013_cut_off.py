@@ -1,7 +1,5 @@
 """Store whether an answer was cut off. For answers served before this migration, it is unknown."""
 
-from __future__ import annotations
-
 import sqlalchemy as sa
 from alembic import op
 

@@ -1,7 +1,5 @@
 """Create the tables of the index behind the web pages."""
 
-from __future__ import annotations
-
 from decimal import Decimal
 
 import sqlalchemy as sa

@@ -1,8 +1,6 @@
 """Store the Merkle leaves of x402 batches, and each collection's number of receipts. Index x402
 payments by receipt."""
 
-from __future__ import annotations
-
 import sqlalchemy as sa
 from alembic import op
 

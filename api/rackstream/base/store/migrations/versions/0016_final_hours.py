@@ -1,7 +1,5 @@
 """Create the index that finds a cluster's final hours among its events."""
 
-from __future__ import annotations
-
 import sqlalchemy as sa
 from alembic import op
 

@@ -1,7 +1,5 @@
 """Add sales of shares to each account's payments, including sales that are already indexed."""
 
-from __future__ import annotations
-
 from alembic import op
 
 revision = "0017"

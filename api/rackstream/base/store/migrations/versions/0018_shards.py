@@ -3,8 +3,6 @@
 Existing batches stay in JSON. The migration computes each agent's initial progress from them.
 """
 
-from __future__ import annotations
-
 import sqlalchemy as sa
 from alembic import op
 from sqlalchemy.dialects.postgresql import JSONB

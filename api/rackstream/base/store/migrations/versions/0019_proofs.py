@@ -1,7 +1,5 @@
 """Create the tables for GPU attestation: proofs, claimed chips and verified certificates."""
 
-from __future__ import annotations
-
 import sqlalchemy as sa
 from alembic import op
 from sqlalchemy.dialects.postgresql import JSONB

@@ -1,7 +1,5 @@
 """Record which hours are archived or deleted."""
 
-from __future__ import annotations
-
 import sqlalchemy as sa
 from alembic import op
 

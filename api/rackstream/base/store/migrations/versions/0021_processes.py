@@ -1,7 +1,5 @@
 """Create the tables of a gateway's processes, and of the payer partitions that they own."""
 
-from __future__ import annotations
-
 import sqlalchemy as sa
 from alembic import op
 from sqlalchemy.dialects.postgresql import JSONB

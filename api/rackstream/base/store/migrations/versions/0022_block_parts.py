@@ -1,7 +1,5 @@
 """Store a block's parts in separate columns, and link closed shards to the blocks they used."""
 
-from __future__ import annotations
-
 import struct
 from compression import zstd
 from functools import partial

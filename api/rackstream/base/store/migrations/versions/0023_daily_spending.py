@@ -1,7 +1,5 @@
 """Create the table of spending by day and model. The gateway fills it while it runs."""
 
-from __future__ import annotations
-
 import sqlalchemy as sa
 from alembic import op
 

@@ -1,7 +1,5 @@
 """Create the tables of applications for admission, and of sponsored gas."""
 
-from __future__ import annotations
-
 import sqlalchemy as sa
 from alembic import op
 

@@ -1,7 +1,5 @@
 """Stores the amount of a gift of coins for gas."""
 
-from __future__ import annotations
-
 import sqlalchemy as sa
 from alembic import op
 

@@ -1,7 +1,5 @@
 """Create the tables of sales by day and model. The gateway fills them while it runs."""
 
-from __future__ import annotations
-
 import sqlalchemy as sa
 from alembic import op
 

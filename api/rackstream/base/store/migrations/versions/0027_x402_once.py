@@ -1,7 +1,5 @@
 """Record which request an x402 payment is for, and whether its success has been reported."""
 
-from __future__ import annotations
-
 import sqlalchemy as sa
 from alembic import op
 

@@ -1,7 +1,5 @@
 """Record the hours whose energy an agent has signed as modelled."""
 
-from __future__ import annotations
-
 import sqlalchemy as sa
 from alembic import op
 

@@ -8,8 +8,6 @@
 Clients resend the whole conversation, so rejecting an old attachment would fail all later requests.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Final

@@ -5,8 +5,6 @@ part, every later request would fail too, so it converts the part instead. The c
 gives the same text, so that the server can reuse its cache of the prompt's prefix.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from contextlib import suppress

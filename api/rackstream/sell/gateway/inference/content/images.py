@@ -3,8 +3,6 @@
 Only the file's header is read. The request is not paid yet, so nothing is decompressed.
 """
 
-from __future__ import annotations
-
 import base64
 import struct
 from collections.abc import Mapping

@@ -8,8 +8,6 @@
    tool, the request is rejected.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from typing import Any, Final

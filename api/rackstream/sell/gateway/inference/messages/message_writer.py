@@ -5,8 +5,6 @@ reports the charged usage in its final `message_delta` event, because the usage 
 earlier. As in Anthropic's API, `input_tokens` excludes cached tokens.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Reads the on-chain state of the served clusters and models."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from typing import Final

@@ -1,7 +1,5 @@
 """Takes servers out of the fleet while their GPUs are leased."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final
 

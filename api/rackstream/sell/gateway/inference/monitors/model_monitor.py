@@ -9,8 +9,6 @@ A busy server fails no probe, unless a stream is waiting and nobody gets output.
 `server_monitor` deals with dead and frozen servers.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection
 from contextlib import suppress

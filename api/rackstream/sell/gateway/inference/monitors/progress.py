@@ -8,8 +8,6 @@ it has had requests but no progress for too long, and one of these holds:
 - Several requests have timed out. Without streams or counters, nothing else shows a hang.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 from contextlib import suppress

@@ -17,8 +17,6 @@ a full server, that request would only wait behind the others, so it is sent onl
 overdue.
 """
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass
 from typing import Final

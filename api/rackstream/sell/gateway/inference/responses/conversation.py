@@ -5,8 +5,6 @@
 3. Other items, such as another provider's web search, become their text or a note (`attachments`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Builds the output items of a response, and the events that announce and complete each item."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Any, Final
 

@@ -5,8 +5,6 @@ the model server use tokens that are not charged. If a known field is unsupporte
 the answer, the request is rejected with an error that names the field.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, Final

@@ -6,8 +6,6 @@
 3. The response is incomplete if the model stopped at the token limit or at a content filter.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any, Final
 

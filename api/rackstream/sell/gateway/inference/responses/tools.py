@@ -6,8 +6,6 @@
 3. OpenAI's built-in tools, such as `web_search`, are left out. A `tool_choice` for one is rejected.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from typing import Any, Final
