@@ -30,6 +30,7 @@ from rackstream.domain.errors import Oversized, UnknownCluster
 from rackstream.domain.revenue.outside_income import (
     GRID_PAYMENT,
     REBATE,
+    is_arrears,
     is_one_off,
     line_id,
     power_hours,
@@ -188,8 +189,8 @@ class RevenueAuditor(EventReader):
         other payments among the IncomeReceived events in `income`."""
         allocated = await self._list_cluster_events(self._payments, ("IncomeAllocated",), since, to)
         received = [event for event in income if event.fields["payer"] not in self._forwarders]
-        if received and (payer := await self._sale_payer(to)):
-            received = [event for event in received if event.fields["payer"] != payer]
+        if received:
+            received = await self._without_proceeds(received, to)
         earnings = await self._rent.earnings(since, to) if self._rent else []
         count = len(allocated) + len(earnings) + len(received)
         if most is not None and count > most:
@@ -220,13 +221,18 @@ class RevenueAuditor(EventReader):
 
         return await map_concurrently(convert, received, PARALLEL)
 
-    async def _sale_payer(self, to: int) -> Address | None:
-        """The contract that paid out the price of the GPUs; None if they were not sold."""
+    async def _without_proceeds(self, received: list[DecodedEvent], to: int) -> list[DecodedEvent]:
+        """Leave out the part of the GPUs' price that paid the operator's arrears."""
         _, last_epoch = await self._registry.epoch_range(self._cluster_id, block=to)
         if not last_epoch:
-            return None
+            return received
         seller = await seller_of(self._platform, self._cluster_id, to)
-        return seller.payer if seller else None
+        payer = seller.payer if seller else None
+        return [
+            event
+            for event in received
+            if event.fields["payer"] != payer and not is_arrears(event.fields["ref"])
+        ]
 
     async def _royalties(self, allocated: Sequence[DecodedEvent]) -> Counter[bytes]:
         royalties: Counter[bytes] = Counter()

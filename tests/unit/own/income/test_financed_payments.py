@@ -57,6 +57,8 @@ def invoice_after_70_days(tmp_path):
                 return f"{pay} --ref A --first-day {first} --last-day {last}"
             case "pay without a reference":
                 return f"{pay} --first-day {first} --last-day {last}"
+            case "prepay":
+                return f"income prepay 1 --dollars {INVOICE} --start {first} --days 75"
             case "import":
                 return importing(f"{last},{INVOICE},A,{first},{last}")
             case _:
@@ -68,7 +70,7 @@ def invoice_after_70_days(tmp_path):
     return command
 
 
-WAYS = ["pay", "pay without a reference", "import", "import of two periods"]
+WAYS = ["pay", "pay without a reference", "prepay", "import", "import of two periods"]
 
 
 # -- a period that is longer than the grace -------------------------------------------------------
@@ -97,7 +99,8 @@ def test_payment__stopped_after_keeping_back__pays_the_rest_once(
     with stopping_before(system.waterfall):
         assert terminal.run(line, operator).exit_code
     assert kept_back_usd6(system)
-    deposit_count = system.prepayments.prepaymentCount(1)
+    # A prepayment's own deposit is still to come.
+    deposit_count = system.prepayments.prepaymentCount(1) + (way == "prepay")
     days_later(1)
 
     terminal.ok(line, operator)

@@ -62,3 +62,19 @@ def test_deposit__interrupted_after_the_operators_part__pays_only_the_rest(
 
     assert spent_usd6(system, customer) == 100_000 * USD
     assert system.capital.proceeds(1).receivedUsd6 == 100_000 * USD - cost_usd6
+
+
+def test_history__proceeds_paid_running_costs__counts_them_once(terminal, customer):
+    days_later(1)
+    terminal.ok(f"{DEPOSIT} 100000", customer)
+
+    months = terminal.json("cluster history 1")["rows"]
+
+    assert sum(int(month["resaleUsd6"]) for month in months) == 100_000 * USD
+    assert sum(int(month["revenueUsd6"]) for month in months) == 0
+
+
+def test_withdraw_costs__proceeds_wait_for_a_distribution__names_it(terminal, customer, operator):
+    terminal.ok(f"{DEPOSIT} 100000", customer)
+
+    assert "`rackstream income distribute 1" in terminal.ok("income withdraw-costs 1", operator)
