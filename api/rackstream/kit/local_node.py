@@ -14,7 +14,10 @@ from rackstream.domain.errors import ConfigurationError, EventsUnavailable, Node
 from rackstream.domain.formatting import utc
 from rackstream.domain.types import LOCAL_CHAIN_ID, Address
 
-START_AGAIN: Final = "To start again on a temporary chain, call platform.reset()"
+START_AGAIN: Final = (
+    "To start again, stop a saved chain and delete its folder, or call platform.reset() on a"
+    " temporary one"
+)
 
 _OWN_STABLECOIN: Final = (
     ", which the shortcuts cannot mint, and which may be real money on a fork. To use them, deploy"
