@@ -22,7 +22,7 @@ from rackstream.base.http.limited import LimitedClient
 from rackstream.base.http.tls import make_urllib3_lenient, tls_context
 from rackstream.client.transport import PayingTransport
 from rackstream.domain.errors import reason_of
-from rackstream.library.web3_provider import provider_for
+from rackstream.library.bridges.web3_provider import provider_for
 
 ANSWER = b"{}"
 FAILURES = (httpx.HTTPError, aiohttp.ClientError, OSError)

@@ -32,8 +32,8 @@ class AuditingVerbs:
     ) -> results.Audit:
         """Recompute every report and every dollar of a cluster, or of all, as `rackstream audit`.
 
-        A difference raises no error: read the result's `agrees`, and its `findings`. `agrees` covers
-        only what could be checked; `counts` shows the rest.
+        A difference raises no error: read the result's `agrees`, and its `findings`. `agrees`
+        covers only what could be checked; `counts` shows the rest.
 
         Args:
             reporter: URLs to download samples from. Default, without `samples`: the platform's.

@@ -14,7 +14,7 @@ from prometheus_client.metrics import MetricWrapperBase
 
 from rackstream.oracle.server.monitoring.metrics import Metrics
 
-ORACLE: Final = Path(__file__).resolve().parents[4] / "api" / "rackstream" / "oracle"
+ORACLE: Final = Path(__file__).resolve().parents[4] / "api" / "rackstream" / "oracle" / "server"
 ALERTS: Final = yaml.safe_load((ORACLE / "monitoring" / "alerts.yaml").read_text())
 DASHBOARD: Final = json.loads((ORACLE / "monitoring" / "dashboard.json").read_text())
 
