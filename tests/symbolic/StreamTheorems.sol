@@ -116,6 +116,7 @@ contract StreamTheorems is StreamScene {
         uint40 to
     ) external {
         uint256 last = _lastBoundary(isOdd);
+        prover.assume(scene.from <= to);
         prover.assume(to / BOUNDARY == last + 2);
         prover.assume(scene.supply >= MIN_SUPPLY);
         uint256[] memory ends = _ends(last, 1);
@@ -126,11 +127,13 @@ contract StreamTheorems is StreamScene {
         stream.setSupply(supply);
         OpenStream.State memory later = stream.stateAt(_ends(last, 2));
         bool holds = both(_holds(scene, later), later.flow.supply == supply);
-        holds = both(holds, later.index.index == index);
         unchecked {
             uint256 total = (_streamed(before, to, last + 2) << 20) + scene.remainder;
-            holds = both(holds, (index - scene.index) * scene.supply + later.index.remainder == total);
+            uint256 growth = uint256(later.index.index) - scene.index;
+            holds = both(holds, later.index.remainder < scene.supply);
+            holds = both(holds, growth * scene.supply + later.index.remainder == total);
         }
+        holds = both(holds, later.index.index == index);
         assert(holds);
     }
 

@@ -33,7 +33,9 @@ class RackstreamCluster(Cluster):
 
     def fund(self, amount_usd6: int) -> list[Sent]:
         ground = self.ground
-        return [ground.chain.send(ground.funder, self.share, "fund(uint256)", amount_usd6)]
+        return [
+            ground.chain.send(ground.funder, self.share, "fund(uint256,uint256)", amount_usd6, 1)
+        ]
 
     def claim(self, holder: str) -> list[Sent]:
         return [self.ground.chain.send(holder, self.share, "claim()")]
