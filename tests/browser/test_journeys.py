@@ -11,6 +11,7 @@ from eth_account import Account
 from playwright.async_api import Route, expect
 
 from rackstream.chain.contracts import ZERO_ADDRESS
+from rackstream.domain.leases.ssh_key import parse_ssh_key
 from rackstream.domain.payments.api_key import ApiKey
 from rackstream.domain.payments.work import model_id_of
 from rackstream.sell.leases.extension import plan_extension
@@ -110,16 +111,18 @@ async def test_rent__with_confirmations__each_next_page_knows_the_order(
     await expect(page.get_by_role("button", name="Extend")).to_have_count(0)
     await check_looks(page, "extended")
 
-    # A new key is written to both leases of the stay.
+    # One transaction gives both leases of the stay a new key.
+    new_key = f"{SSH_KEY[:-1]}B"
     other = await page.context.new_page()
     await other.goto("/lease/1")
-    await other.get_by_label("SSH public key").fill(f"{SSH_KEY[:-1]}B")
+    await other.get_by_label("SSH public key").fill(new_key)
     await other.get_by_role("button", name="Set key").click()
-    await expect(other.locator("#access .note")).to_contain_text("Lease 2 has your SSH key")
+    await expect(other.locator("#access .note")).to_contain_text("Lease 1 has your SSH key")
 
     # Ending the extension before it begins costs 10% of its $40 rent.
     await follow(page.locator("text=Open lease 2").first)
-    await expect(page.locator("#access")).to_contain_text("SSH key SHA256:")
+    fingerprint = parse_ssh_key(new_key.encode()).fingerprint
+    await expect(page.locator("#access")).to_contain_text(f"SSH key {fingerprint}")
     await page.click("text=End the lease early")
     await expect(page.locator("#access .note")).to_contain_text("Its refund is $36.00")
     await expect(page.get_by_role("button", name="End the lease early")).to_have_count(0)

@@ -87,7 +87,7 @@ class Stage:
                 self.act(self.holder, "assignIncome", taker, units, self.lender)
         for taker in takers:
             self.act(self.holder, "approve", taker, UINT256_MAX)
-        self.act(self.funder, "fund", 1_000 * USD)
+        self.act(self.funder, "fund", 1_000 * USD, 1)
         self.node.mine(self.node.newest() + 2 * DAY)
         self.act(self.enforcement, "setFrozenTokens", self.holder, state.frozen)
 

@@ -108,7 +108,6 @@ OPEN = {
         {
             "receiveIncome",
             "receiveIncomeOver",
-            "release",
             "distribute",
             "withdrawTranche",
             "applySpec",

@@ -64,7 +64,7 @@ def describe_stream(amount: GrowingAmount) -> str:
     steps = (next(alike) for _, alike in groupby(amount.rates, attrgetter("usd6")))
     _, *later, end = steps
     rate = f"{significant_dollars(amount.a_second)} a second"
-    if end.since - amount.rates[0].since >= 2 * DAY_SECONDS:
+    if (later[0] if later else end).since - amount.rates[0].since >= 2 * DAY_SECONDS:
         rate += f" ({_income(amount.a_day)} a day)"
     if later:
         falls_at = later[0].since

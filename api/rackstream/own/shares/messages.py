@@ -250,6 +250,7 @@ REVERTS: Final[Reverts] = {
     ),
     "ClusterShare_FundingShort": "Only {received:usd} of {amountUsd6} reached the share contract.",
     "ClusterShare_ZeroFunding": "The amount for the holders must be above zero.",
+    "ClusterShare_DaysOutOfRange": "Income can stream for 1 to {limit} days, not {dayCount}.",
     "ClusterShare_FundingOverLimit": (
         "The share contract can take only {limit:usd} more, not {amountUsd6}."
     ),

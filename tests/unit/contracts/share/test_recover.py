@@ -382,6 +382,11 @@ def test_recover__books_closed__replacement_also_gets_the_sale_proceeds(
 
     chain.pending_timestamp = start + DAY // 3
     share.recover(holder, replacement, sender=enforcement)
+    # The last hour's running costs rank before the holders.
+    waterfall = scenario.system.waterfall
+    costs = waterfall.state(cluster_id).operatorShortfall
+    stablecoin.approve(waterfall, costs, sender=customer)
+    waterfall.receiveIncome(cluster_id, costs, 0, bytes(32), sender=customer)
     capital.depositProceeds(cluster_id, 400 * USD, SALE, b"\2" * 32, sender=customer)
     share.setFrozenTokens(replacement, 0, sender=enforcement)
 

@@ -24,6 +24,16 @@ HOUR = 3_600
             "$0.003 a second until 1970-01-01 02:00 UTC, then $0.0015 on average; $64.80 still"
             " to stream, until 1970-01-01 10:00 UTC",
         ),
+        (
+            {0: 1_000, 72: 0},
+            "$0.001 a second ($86.40 a day); $259.20 still to stream, until 1970-01-04 00:00 UTC",
+        ),
+        # A rate that falls soon has no daily amount.
+        (
+            {0: 2_000, 24: 1_000, 72: 0},
+            "$0.002 a second until 1970-01-02 00:00 UTC, then $0.001; $345.60 still to stream,"
+            " until 1970-01-04 00:00 UTC",
+        ),
         # A cluster whose shares the account has sold adds steps that change nothing.
         (
             {0: 1_000, 4: 1_000, 20: 0, 23: 0},
