@@ -8,7 +8,7 @@ from ape.contracts import ContractInstance
 
 from tests.support.chain import built
 from tests.support.contracts.income import SCALE
-from tests.support.contracts.scenario import SHARE, Scenario
+from tests.support.contracts.scenario import SHARE, USD, Scenario
 from tests.support.contracts.system import deploy_share
 
 ALL = 2**64 - 1
@@ -123,3 +123,13 @@ def open_proceeds_cluster(
     scenario.give_usd(payer, 2 * 10**18)
     system.stablecoin.approve(system.capital, 2**256 - 1, sender=payer)
     return ProceedsCluster(scenario, system.capital, cluster_id, share, tranche, payer, enforcement)
+
+
+def pay_running_costs(scenario: Scenario, cluster_id: int, payer: AccountAPI) -> None:
+    """Give a retired cluster the income that its operator lacks, which ranks before proceeds."""
+    waterfall = scenario.system.waterfall
+    # The costs grow until the last hour ends.
+    costs_usd6 = waterfall.state(cluster_id).operatorShortfall + USD
+    scenario.give_usd(payer, costs_usd6)
+    scenario.system.stablecoin.approve(waterfall, costs_usd6, sender=payer)
+    waterfall.receiveIncome(cluster_id, costs_usd6, 0, bytes(32), sender=payer)

@@ -7,7 +7,7 @@ from ape.api import AccountAPI
 from ape.contracts import ContractInstance
 
 from tests.support.chain.signing import permit_message, signed
-from tests.support.contracts.capital import SALE
+from tests.support.contracts.capital import SALE, pay_running_costs
 from tests.support.contracts.enforcement import (
     ALL,
     DAY,
@@ -382,11 +382,7 @@ def test_recover__books_closed__replacement_also_gets_the_sale_proceeds(
 
     chain.pending_timestamp = start + DAY // 3
     share.recover(holder, replacement, sender=enforcement)
-    # The last hour's running costs rank before the holders.
-    waterfall = scenario.system.waterfall
-    costs = waterfall.state(cluster_id).operatorShortfall
-    stablecoin.approve(waterfall, costs, sender=customer)
-    waterfall.receiveIncome(cluster_id, costs, 0, bytes(32), sender=customer)
+    pay_running_costs(scenario, cluster_id, customer)
     capital.depositProceeds(cluster_id, 400 * USD, SALE, b"\2" * 32, sender=customer)
     share.setFrozenTokens(replacement, 0, sender=enforcement)
 

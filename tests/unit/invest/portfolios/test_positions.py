@@ -13,6 +13,7 @@ from rich.console import Console
 from rackstream.chain.contracts import ZERO_ADDRESS
 from rackstream.console.investor_verbs import InvestorConsole
 from rackstream.console.one_line_errors import VerbFailed
+from tests.support.contracts.capital import pay_running_costs
 from tests.support.contracts.scenario import SHARE, USD, current_epoch
 from tests.support.features.marketplace import FUNDS, PRICE
 from tests.support.features.share_loans import (
@@ -123,6 +124,7 @@ def _sell_hardware(marketplace, usd6_per_share):
     issuer = marketplace.scenario.issuer
     system.registry.retire(1, sender=issuer)
     pass_days(2)
+    pay_running_costs(marketplace.scenario, 1, issuer)
     proceeds = marketplace.share.totalSupply() // SHARE * usd6_per_share
     marketplace.scenario.give_usd(issuer, proceeds)
     marketplace.stablecoin.approve(system.capital, proceeds, sender=issuer)

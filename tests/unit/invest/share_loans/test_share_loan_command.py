@@ -19,6 +19,7 @@ from rackstream.invest.share_loans.plans.context import ShareLoanContext
 from rackstream.invest.share_loans.plans.lender_plans import LoanOfferDraft, plan_offer
 from tests.support.chain.ape_chain import simulate
 from tests.support.cli.terminal import Terminal
+from tests.support.contracts.capital import pay_running_costs
 from tests.support.contracts.enforcement import attest_replacement
 from tests.support.contracts.revenue import REF
 from tests.support.contracts.scenario import SHARE, USD
@@ -476,6 +477,7 @@ def retire_and_sell(marketplace):
     system = marketplace.scenario.system
     issuer = marketplace.scenario.issuer
     system.registry.retire(1, sender=issuer)
+    pay_running_costs(marketplace.scenario, 1, issuer)
     marketplace.scenario.give_usd(issuer, 38_000 * USD)
     marketplace.stablecoin.approve(system.capital, 38_000 * USD, sender=issuer)
     system.capital.depositProceeds(1, 38_000 * USD, 0, REF, sender=issuer)
