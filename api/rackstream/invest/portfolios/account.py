@@ -176,7 +176,8 @@ class AccountReader:
         """With `only`, the reading is complete for that cluster alone, and the caller limits how
         many accounts it reads at once."""
         block = reading.block
-        investor = await self.resolve(block, owner)
+        # With its investments at hand, an owner's offerings join the next batch of calls.
+        investor, _ = await asyncio.gather(self.resolve(block, owner), self._invested(block, owner))
         holdings, financing, (borrowed, lent), leases, entries, royalty = await asyncio.gather(
             reading.holdings(owner) if only is None else reading.holdings_in(only, owner),
             self._financing(reading, investor, only),
