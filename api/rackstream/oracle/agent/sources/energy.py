@@ -79,7 +79,7 @@ class EnergyCounter:
 
     @property
     def state(self) -> _State:
-        """What a restart continues from. A failed counter may later add what the power has added,
+        """The state for a restart. A failed counter may later add what the power has added,
         so its value is left out."""
         return self.total_mj, None if self._has_counter_failed else self._mark
 
