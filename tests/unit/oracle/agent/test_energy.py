@@ -193,9 +193,12 @@ async def test_collect__exporter_was_frozen__passes_the_counter_on_afterwards(fr
     assert last.samples[0].energy_mj == counter(1_800)
 
 
-async def test_collect__failed_counter_catches_up_during_a_restart__bills_nothing_twice(tmp_path):
+@pytest.mark.parametrize("stop_minute", [19, 16], ids=["during", "after"])
+async def test_collect__failed_counter_catches_up_at_a_restart__bills_nothing_twice(
+    stop_minute, tmp_path
+):
     """The minute in which the agent is stopped is not billed."""
     counter = moves_every(20 * 60)
-    samples = await run_with_power(counter, tmp_path, range(0, 19 * 60 + 1, 10))
-    samples += await run_with_power(counter, tmp_path, range(20 * 60, 3_601, 10))
+    samples = await run_with_power(counter, tmp_path, range(0, stop_minute * 60 + 1, 10))
+    samples += await run_with_power(counter, tmp_path, range((stop_minute + 1) * 60, 3_601, 10))
     assert billed_minutes(samples) == pytest.approx(59 - 1, abs=0.01)

@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 WINDOW_MS: Final = 300_000
 """Long enough for several updates of an exporter's values."""
 
-_MAX_POWER_FACTOR: Final = 10
+MAX_POWER_FACTOR: Final = 10
 """An idle GPU draws about a tenth of its maximum. So power readings that happen to catch only the
 peaks of a load do not discredit a working counter."""
 
@@ -31,7 +31,7 @@ class CounterCheck:
     @property
     def has_failed(self) -> bool:
         """Whether the counter has missed most of a whole window's energy."""
-        is_far_behind = _MAX_POWER_FACTOR * self._counted_uj < self._integrated_uj
+        is_far_behind = MAX_POWER_FACTOR * self._counted_uj < self._integrated_uj
         return self._duration_ms >= WINDOW_MS and is_far_behind
 
     @property

@@ -44,8 +44,13 @@ class _Mark(NamedTuple):
         return 0 < later.energy_mj - self.energy_mj <= self.max_rise_mj(later.at_ms)
 
 
-_State = tuple[int | None, _Mark | None]
-"""A GPU's corrected counter and last plausible reading."""
+class _State(NamedTuple):
+    """A GPU's corrected counter, and the last plausible reading of its own counter."""
+
+    total_mj: int | None
+    mark: _Mark | None = None
+    has_counter_failed: bool = False
+
 
 _States = dict[str, _State]
 
@@ -62,15 +67,15 @@ class EnergyCounter:
         total_mj: The corrected counter. If it is None, it starts at the GPU's own value.
     """
 
-    def __init__(self, uuid: str, total_mj: int | None, mark: _Mark | None = None) -> None:
-        self.total_mj = total_mj
+    def __init__(self, uuid: str, state: _State) -> None:
+        self.total_mj = state.total_mj
         self._uuid = uuid
-        self._mark = mark
+        self._mark = state.mark
         """The last plausible reading of the GPU's own counter."""
         self._stray: _Mark | None = None
         self._has_counter = False
         self._check = CounterCheck()
-        self._has_counter_failed = False
+        self._has_counter_failed = state.has_counter_failed
         self._unchecked_mj = 0
         """The counter's rise since the last power reading."""
         self._power: tuple[int, int] | None = None
@@ -79,9 +84,8 @@ class EnergyCounter:
 
     @property
     def state(self) -> _State:
-        """The state for a restart. A failed counter may later add what the power has added,
-        so its value is left out."""
-        return self.total_mj, None if self._has_counter_failed else self._mark
+        """The state for a restart. A failed counter stays failed, because it may catch up."""
+        return _State(self.total_mj, self._mark, self._has_counter_failed)
 
     def add_counter(self, energy_mj: int | None, now_ms: int) -> int | None:
         """Record a reading of the GPU's own counter. Return it if it is plausible."""
@@ -183,11 +187,11 @@ class EnergyCounters:
             self._load(file, sampled_ms)
 
     def of(self, uuid: str) -> EnergyCounter:
-        return self._counters.setdefault(uuid, EnergyCounter(uuid, self._start_mj))
+        return self._counters.setdefault(uuid, EnergyCounter(uuid, _State(self._start_mj)))
 
     def restart(self, uuids: Iterable[str]) -> None:
         """Save these counters as zero, because reporters bill nothing for a fall to it."""
-        self._counters |= {uuid: EnergyCounter(uuid, 0) for uuid in uuids}
+        self._counters |= {uuid: EnergyCounter(uuid, _State(0)) for uuid in uuids}
         self.save(None)
 
     def save(self, sampled_ms: int | None) -> None:
@@ -213,7 +217,7 @@ class EnergyCounters:
             # for a reset, and bill them again.
             self._start_at_zero("older than the last sample")
             return
-        self._counters = {uuid: EnergyCounter(uuid, *state) for uuid, state in states.items()}
+        self._counters = {uuid: EnergyCounter(uuid, state) for uuid, state in states.items()}
 
     def _start_at_zero(self, reason: str) -> None:
         """Whatever the last sample had, reporters bill nothing for a fall to 0."""
