@@ -24,7 +24,7 @@ _LISTED_GPUS: Final = 5
 _MIN_LISTED_MS: Final = 60_000
 _CAUSES: Final = {
     NO_DATA: "no data",
-    FROZEN: "a frozen energy counter",
+    FROZEN: "a frozen exporter",
     UNHEALTHY: "reported as unhealthy",
     xids.RESET_NEEDED: "an error that needs a reset",
     xids.SLOWED: "hardware slowdown",

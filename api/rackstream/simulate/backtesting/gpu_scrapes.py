@@ -9,6 +9,7 @@ import numpy as np
 
 from rackstream.domain.telemetry.figures import LOOKBACK_MS
 from rackstream.domain.types import BPS
+from rackstream.oracle.agent.sources.counter_check import MAX_POWER_FACTOR, WINDOW_MS
 from rackstream.oracle.agent.sources.energy import MAX_WATTS, STALE_MS, has_restarted
 from rackstream.oracle.agent.sources.exporter import STALE_SECONDS
 from rackstream.oracle.agent.sources.faults import (
@@ -94,6 +95,8 @@ class GpuScrapes:
         rises[coverage.is_last & (gaps > LOOKBACK_MS)] = np.nan
         earlier_watts = np.roll(rises / np.maximum(gaps, 1), 1)
         watts = self.values(metrics.POWER_METRICS, at_ms) / 1_000
+        by_power = np.where(watts <= MAX_WATTS, watts * coverage.cover_ms, np.nan)
+        rises[self._counter_fails_at(at_ms, rises, by_power) :] = np.nan
         watts = np.where(watts <= MAX_WATTS, watts, earlier_watts)
         return np.where(np.isnan(rises), watts * coverage.cover_ms, rises)
 
@@ -120,11 +123,34 @@ class GpuScrapes:
 
     def unreadable_codes(self, at_ms: Integers) -> Integers:
         """For each scrape that the agent would not have accepted, the reason. Otherwise 0."""
-        has_moved = np.diff(self.values(metrics.ENERGY_METRICS, at_ms), prepend=np.nan) != 0
-        moved_at_ms = np.maximum.accumulate(np.where(has_moved, at_ms, 0))
+        moved_at_ms = np.maximum.accumulate(np.where(self._repeats(at_ms), 0, at_ms))
         is_frozen = at_ms - moved_at_ms >= STALE_SECONDS * 1_000
         is_unhealthy = self.values([metrics.AMD_HEALTH], at_ms) == 0
         return np.select([is_unhealthy, is_frozen], [UNHEALTHY, FROZEN])
+
+    def _repeats(self, at_ms: Integers) -> Flags:
+        """Whether each scrape is a copy of the one before it, as in `Reading.repeats`."""
+        counter = self.values(metrics.ENERGY_METRICS, at_ms)
+        power = np.nan_to_num(self.values(metrics.POWER_METRICS, at_ms))
+        changes = np.diff([counter, power, self.busy_bps(at_ms)], prepend=np.nan)
+        return np.asarray((changes == 0).all(axis=0))
+
+    def _counter_fails_at(self, at_ms: Integers, rises: Floats, by_power: Floats) -> int:
+        """The start of the first window in which the counter fails, as in `CounterCheck`. If it
+        never does, the number of scrapes."""
+        # A frozen exporter is no fault of the counter.
+        is_frozen = np.roll(self._repeats(at_ms), -1)
+        steps = np.flatnonzero(~(np.isnan(rises + by_power) | is_frozen))
+        gaps = np.diff(at_ms, append=at_ms[-1])
+        elapsed_ms, counted, integrated = (
+            np.append(0, column[steps].cumsum()) for column in (gaps, rises, by_power)
+        )
+        ends = elapsed_ms.searchsorted(elapsed_ms + WINDOW_MS)
+        ends = ends[ends < len(elapsed_ms)]
+        starts = np.arange(len(ends))
+        counted_mj = counted[ends] - counted[starts]
+        has_failed = MAX_POWER_FACTOR * counted_mj < integrated[ends] - integrated[starts]
+        return int(steps[has_failed.argmax()]) if has_failed.any() else len(at_ms)
 
     def _aligned(self, metric: str) -> Scrapes:
         """Join a metric's series. If a collector gave it times of its own, move each to the

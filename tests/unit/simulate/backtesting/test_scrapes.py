@@ -6,7 +6,7 @@ import pytest
 
 from rackstream.domain.telemetry.xids import SLOWED
 from rackstream.oracle.agent.sources.faults import FaultWatch
-from rackstream.oracle.recordings.gpu_metrics import BUSY, ENERGY, VITALS, XID
+from rackstream.oracle.recordings.gpu_metrics import BUSY, ENERGY, POWER, VITALS, XID
 from rackstream.oracle.recordings.prometheus import Prometheus
 from rackstream.simulate.backtesting.coverage import coverage_of
 from rackstream.simulate.backtesting.gpu_scrapes import GpuScrapes
@@ -67,12 +67,13 @@ def test_coverage_of__scrapes__covers_the_uptime(scrape_seconds, covered_seconds
         pytest.param({XID: [0, 79, 0, 0]}, [0, 79, 0, 0], id="not held without a counter"),
         pytest.param({FAILED_REMAPPINGS: [0, 1, 0]}, [0, 64, 0], id="failed remapping is Xid 64"),
         pytest.param({CLOCK_EVENTS: [0x40] * 11}, [0] * 10 + [SLOWED], id="thermal slowdown"),
-        pytest.param({ENERGY: [5] * 6 + [6]}, [0] * 5 + [FROZEN, 0], id="frozen counter"),
+        pytest.param({ENERGY: [5] * 6 + [6]}, [0] * 5 + [FROZEN, 0], id="frozen exporter"),
+        pytest.param({ENERGY: [5] * 7, POWER: [280, 281] * 3 + [280]}, [0] * 7, id="stuck counter"),
     ],
 )
 @pytest.mark.parametrize("scrape_delay_ms", [0, 700])
 def test_codes__unhealthy_gpu__are_those_of_the_agent(metrics, codes, scrape_delay_ms):
-    """One scrape per minute. A slowdown counts after ten minutes, a frozen counter after five."""
+    """One scrape per minute. A slowdown counts after ten minutes, a frozen exporter after five."""
     at_ms = 60_000 * np.arange(len(codes))
     gpu = GpuScrapes()
     gpu.add(Scrapes({"__name__": BUSY}, at_ms, np.ones(len(codes))))
@@ -80,6 +81,27 @@ def test_codes__unhealthy_gpu__are_those_of_the_agent(metrics, codes, scrape_del
         gpu.add(Scrapes({"__name__": name}, at_ms + scrape_delay_ms, np.array(values, float)))
 
     assert list(gpu.codes(at_ms, FaultWatch()) + gpu.unreadable_codes(at_ms)) == codes
+
+
+@pytest.mark.parametrize(
+    ("counted_minutes", "watts"),
+    [
+        pytest.param(np.arange(30), 200, id="working"),
+        pytest.param(np.zeros(30), 280, id="stuck"),
+        pytest.param(np.arange(30) // 20 * 20, 280, id="catches up"),
+    ],
+)
+def test_used_mj__counter_of_200_watts__counts_unless_it_fails(counted_minutes, watts):
+    at_ms = 60_000 * np.arange(30)
+    busy = Scrapes({"__name__": BUSY}, at_ms, 50.0 + np.arange(30) % 2)
+    gpu = GpuScrapes()
+    gpu.add(busy)
+    gpu.add(Scrapes({"__name__": POWER}, at_ms, np.full(30, 280.0)))
+    gpu.add(Scrapes({"__name__": ENERGY}, at_ms, 1e9 + 200 * 60_000 * counted_minutes))
+
+    used_mj = gpu.used_mj(at_ms, coverage_of(at_ms, [busy]))
+
+    assert list(used_mj[:-1]) == [watts * 60_000] * 29
 
 
 @pytest.mark.parametrize("values", [[0.01, 0.97], [1, 97]], ids=["DCGM 4.7", "DCGM 4.6"])
