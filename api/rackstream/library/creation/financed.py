@@ -21,8 +21,9 @@ from rackstream.library.creation.draft import ClusterDraft
 from rackstream.library.creation.file_deal import operator_in
 from rackstream.library.running.orders import VALID_SECONDS
 from rackstream.library.shortcuts import accounts, hours
+from rackstream.library.shortcuts.bulk_reports import MAX_CLUSTERS
 from rackstream.library.shortcuts.deal_terms import DealTerms
-from rackstream.library.shortcuts.fast_forward import MAX_CLUSTERS, require_fast_forward
+from rackstream.library.shortcuts.fast_forward import require_fast_forward
 from rackstream.library.shortcuts.financing import Financing, offering_plan
 from rackstream.library.shortcuts.role_play import Confirmation, RolePlay, StandIn
 from rackstream.own.clusters import held_chips, shared_gpus

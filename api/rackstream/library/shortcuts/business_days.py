@@ -27,8 +27,8 @@ from rackstream.domain.types import EPOCH_SECONDS, ClusterId, Epoch
 from rackstream.finance.loans.contract import Facility
 from rackstream.kit.local_node import give_gas
 from rackstream.library.shortcuts.accounts import find_minter
+from rackstream.library.shortcuts.bulk_reports import HOURS_A_BLOCK
 from rackstream.library.shortcuts.fast_forward import (
-    HOURS_A_BLOCK,
     Call,
     FastForward,
     MeasuredCluster,

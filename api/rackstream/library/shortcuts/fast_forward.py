@@ -18,16 +18,21 @@ from rackstream.chain.plan import Step
 from rackstream.chain.platform import Platform
 from rackstream.chain.simulation import simulate
 from rackstream.chain.transactions import SignedTransaction, Transaction, sign_transaction
-from rackstream.chain.views import Block, ClusterSpec, Fees, Log
+from rackstream.chain.views import Block, ClusterSpec, Log
 from rackstream.domain.errors import ConfigurationError, Conflict, TransactionRefused
-from rackstream.domain.signing.eip712 import oracle_domain
 from rackstream.domain.signing.signatures import Signer
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
 from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.domain.types import EPOCH_SECONDS, UINT32_MAX, Address, ClusterId, Epoch
 from rackstream.kit.local_node import give_gas, require_shortcuts
 from rackstream.kit.processes import signals_deferred
-from rackstream.library.shortcuts.bulk_reports import BulkReports
+from rackstream.library.shortcuts.bulk_reports import (
+    HOURS_A_BLOCK,
+    REPORTS_GAS,
+    BulkReports,
+    fees_after,
+    find_chain_obstacle,
+)
 from rackstream.library.shortcuts.hours import (
     AGENT,
     AGENT_INDEX,
@@ -39,16 +44,7 @@ from rackstream.library.shortcuts.hours import (
 from rackstream.own.instalments.local_clock import releases_until
 from rackstream.own.instalments.reader import release_times
 
-HOURS_A_BLOCK: Final = 24
-"""Energy that is reported more than a day late does not count."""
-
-MAX_CLUSTERS: Final = 10
-"""A day's reports and payments of this many clusters always fit into a block."""
-
-_REPORTER_INDEX: Final = 20
-_REPORTS_GAS: Final = 15_000_000
 _CALL_GAS: Final = 3_000_000
-_TIP_WEI: Final = 10**9
 
 _LAST_SECONDS: Final = 120
 """An hour that ends this soon is left to the reporter, because any block could end it."""
@@ -111,13 +107,7 @@ async def find_obstacle(platform: Platform) -> str | None:
     """Say why this chain cannot be fast-forwarded. Returns None if it can."""
     if not local_reporters(platform):
         return "no reporter runs for this chain: `rackstream.local(node=URL)` starts one"
-    if await platform.oracle.reporters() != (_reporter().address,):
-        return "this chain has other reporters than the one that `rackstream.local` starts"
-    if await platform.registry.cluster_count() > MAX_CLUSTERS:
-        return f"this chain has more than {MAX_CLUSTERS} clusters"
-    if not await platform.client.request("hardhat_getAutomine", []):
-        return "the node must mine on demand: start Anvil without --block-time and --no-mining"
-    return None
+    return await find_chain_obstacle(platform)
 
 
 @dataclass(kw_only=True)
@@ -152,14 +142,12 @@ class FastForward:
             epoch = Epoch(epoch + 1)
         await agent.finish(ids, Epoch(epoch - 1))
         await give_gas(platform.client, AGENT)
-        oracle = platform.oracle
-        domain = oracle_domain(platform.chain_id, oracle.address)
         return cls(
             platform=platform,
             agent=agent,
             clusters={number: await _read_cluster(platform, number, epoch) for number in ids},
-            reports=BulkReports(domain, _reporter(), await oracle.reporter_set_id()),
-            dispute_window_seconds=await oracle.dispute_window_seconds(),
+            reports=await BulkReports.of(platform),
+            dispute_window_seconds=await platform.oracle.dispute_window_seconds(),
             epoch=epoch,
             _release_times=await release_times(platform),
         )
@@ -194,13 +182,21 @@ class FastForward:
     ) -> list[Log]:
         """Report `count` hours, send `calls` at their end, and return the events.
 
-        `hours` is keyed by cluster; the others are down. An interruption lets the block finish.
+        `hours` is keyed by cluster; the others are down.
         """
+        metrics = self._metrics(range(self.epoch, self.epoch + count), hours)
+        posting = Step(None, self.reports.creation_code(self.epoch, metrics), "Post reports.")
+        return await self.pass_reported(count, [posting], calls)
+
+    async def pass_reported(
+        self, count: int, postings: Sequence[Step], calls: Sequence[Call] = ()
+    ) -> list[Log]:
+        """Like `pass_hours`, with steps that post the reports. An interruption lets the block
+        finish."""
         newest = await self.platform.client.block()
         if epoch_at(newest.time) > self.epoch:
             raise Conflict("another program has moved the chain's clock during the simulation")
-        metrics = self._metrics(range(self.epoch, self.epoch + count), hours)
-        reporting = [Step(None, self.reports.creation_code(self.epoch, metrics), "Post reports.")]
+        reporting = list(postings)
         if self.dispute_window_seconds:
             reporting += [
                 self.platform.oracle.step("finalize", number, 2 * HOURS_A_BLOCK, text="Finalise.")
@@ -257,7 +253,7 @@ class FastForward:
     async def _sign(self, calls: Sequence[Call], newest: Block) -> list[SignedTransaction]:
         client = self.platform.client
         # With equal fees, Anvil mines the transactions in the order in which they arrive.
-        fees = Fees(2 * newest.base_fee + _TIP_WEI, _TIP_WEI)
+        fees = fees_after(newest)
         if newest.hash != self._mined_block:
             self._nonces.clear()
         for sender in {call.signer.address for call in calls} - self._nonces.keys():
@@ -269,7 +265,7 @@ class FastForward:
                 nonce=next(self._nonces[signer.address]),
                 to=step.to,
                 data=step.data,
-                gas_limit=_CALL_GAS if step.to else _REPORTS_GAS,
+                gas_limit=_CALL_GAS if step.to else REPORTS_GAS,
                 fees=fees,
             )
             signed.append(sign_transaction(signer, transaction))
@@ -282,10 +278,6 @@ def _batches(calls: Sequence[Call], signed: Sequence[SignedTransaction]) -> Iter
     pairs = zip(calls, signed, strict=True)
     for _, own in itertools.groupby(pairs, lambda pair: pair[0].signer.address):
         yield [transaction.raw for _, transaction in own]
-
-
-def _reporter() -> Signer:
-    return Signer(well_known_key(_REPORTER_INDEX))
 
 
 async def _read_cluster(platform: Platform, cluster_id: int, epoch: int) -> MeasuredCluster:

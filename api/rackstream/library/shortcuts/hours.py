@@ -36,13 +36,22 @@ from rackstream.domain.errors import (
 from rackstream.domain.formatting import duration
 from rackstream.domain.signing.eip712 import agent_domain
 from rackstream.domain.signing.signatures import Signer
-from rackstream.domain.telemetry.epochs import EPOCH_MS, epoch_at, epoch_end, epoch_window_ms
+from rackstream.domain.telemetry.epochs import (
+    EPOCH_MS,
+    epoch_at,
+    epoch_at_ms,
+    epoch_end,
+    epoch_window_ms,
+)
+from rackstream.domain.telemetry.figures import LOOKBACK_MS
 from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.domain.telemetry.samples import Sample, SampleBatch, SignedBatch, sign_batch
 from rackstream.domain.telemetry.sequences import Progress
 from rackstream.domain.types import CLOSE_SECONDS, Address, ClusterId, EnergySource, Epoch
 from rackstream.kit.local_node import local_system, move_clock
 from rackstream.kit.processes import is_answering
+from rackstream.library.shortcuts.backlog import MAX_REPORTED_HOURS, report_downtime
+from rackstream.library.shortcuts.bulk_reports import find_chain_obstacle
 from rackstream.oracle.recordings.means import Means, period_samples, rounded_up
 from rackstream.own.clusters import gpu_manifests
 from rackstream.own.instalments.local_clock import move_clock_releasing
@@ -216,9 +225,37 @@ class SimulatedAgent:
 
     async def deliver(self, batches: Sequence[SignedBatch]) -> None:
         """Post batches to every reporter. A repeated batch changes nothing."""
+        # After these batches, the hours before them would no longer be known to have no samples.
+        await self.skip_backlog((await self._platform.client.block()).time)
         async with _http_client() as http:
             for batch, url in product(batches, self._reporters):
                 await _post_batch(http, url, batch)
+
+    async def skip_backlog(self, now: int) -> None:
+        """If the clock has jumped to `now` over days without samples, report them in bulk."""
+        platform = self._platform
+        until = epoch_at(now - CLOSE_SECONDS)
+        all_ids = range(1, await platform.registry.cluster_count() + 1)
+        due = [await platform.oracle.next_epoch(cluster_id) for cluster_id in all_ids]
+        first = min(filter(None, due), default=until)
+        if until - first <= MAX_REPORTED_HOURS or await find_chain_obstacle(platform):
+            return
+        cluster_ids = await self.measured_clusters()
+        for cluster_id in cluster_ids:
+            # A sample also counts in the first minutes of the next hour.
+            through_ms = (await self.newest_declared_ms(cluster_id)) + LOOKBACK_MS
+            first = max(first, epoch_at_ms(through_ms) + 1)
+        if until - first <= MAX_REPORTED_HOURS:
+            return
+        await move_clock(platform, now)
+        for cluster_id in cluster_ids:
+            await self.wait_for(cluster_id, Epoch(first - 1))
+        await report_downtime(platform, cluster_ids, until)
+
+    async def newest_declared_ms(self, cluster_id: int) -> int:
+        """Return the latest time that any of a cluster's agents has declared, or 0."""
+        sent = await _progress(self._reporters[0], cluster_id)
+        return max((agent.through_ms for agent in sent), default=0)
 
     async def measured_clusters(self) -> list[int]:
         """List the clusters for which the reporters post hours."""
@@ -247,6 +284,7 @@ class SimulatedAgent:
 
     async def wait_until_reported(self, cluster_ids: Sequence[int], epoch: Epoch) -> None:
         """Wait until chain and reporters show an hour that has ended. Raises PeerUnavailable."""
+        await self.skip_backlog(epoch_end(epoch))
         for cluster_id in cluster_ids:
             await self.wait_for(cluster_id, epoch)
         await self.wait_until_served(cluster_ids, epoch)
@@ -328,6 +366,7 @@ async def catch_up(
         return
     agent = SimulatedAgent(platform, reporters, say)
     cluster_ids = await agent.measured_clusters()
+    await agent.skip_backlog(await platform.now())
     now = await platform.now()
     last = Epoch(epoch_at(now) - 1)
     is_open = now < epoch_end(last) + CLOSE_SECONDS and not closes_last_hour

@@ -14,6 +14,7 @@ from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.domain.types import EPOCH_SECONDS
 from rackstream.kit.local_node import move_clock
+from rackstream.library.shortcuts.bulk_reports import HOURS_A_BLOCK
 from rackstream.library.shortcuts.business_days import (
     REPORT_EVENTS,
     Business,
@@ -23,7 +24,7 @@ from rackstream.library.shortcuts.business_days import (
     pass_day,
     reported_hours,
 )
-from rackstream.library.shortcuts.fast_forward import HOURS_A_BLOCK, FastForward
+from rackstream.library.shortcuts.fast_forward import FastForward
 from rackstream.library.shortcuts.hours import GpuHour
 from rackstream.library.shortcuts.role_play import known_signer
 from rackstream.oracle.audit.sale_notes import NoteReader

@@ -142,7 +142,7 @@ def _serve(socket: Connection, parent: int, ending: ExitStack) -> None:
     # A child that the program has forked would keep the socket open.
     while os.getppid() == parent:
         if not socket.poll(_IDLE_SECONDS):
-            system.release_if_due()
+            system.tend_if_due()
             system.compact_if_due()
             continue
         method, arguments = socket.recv()

@@ -43,6 +43,7 @@ from rackstream.kit.processes import (
     run_stopped_by_signals,
 )
 from rackstream.kit.service.web.server import listen, serving_in_thread
+from rackstream.library.shortcuts.hours import SimulatedAgent
 from rackstream.oracle.agent import push_route
 from rackstream.own.instalments.local_clock import release_due
 from rackstream.own.platform.plans import make_minter
@@ -69,7 +70,7 @@ from rackstream.simulate.localnet.workspace import claimed, clear
 from rackstream.simulate.readings import oracle_page
 
 _POLL_MS: Final = 50
-_RELEASE_SECONDS: Final = 10
+_TEND_SECONDS: Final = 10
 _KEPT_STATES: Final = 500
 """Anvil keeps the states of this many blocks in memory. It would write older ones to disk."""
 
@@ -117,7 +118,7 @@ class LocalSystem:
         self._web = WebOptions(_later_port(options, 3), self._workspace.state / "documents")
         self._branches: list[_BranchPoint] = []
         self._saver: ChainSaver | None = None
-        self._release_at = time.monotonic() + _RELEASE_SECONDS
+        self._tend_at = time.monotonic() + _TEND_SECONDS
 
     def start(self) -> None:
         # Edited contracts are compiled first, so that an error in them leaves nothing half started.
@@ -307,17 +308,34 @@ class LocalSystem:
                 "the chain cannot go back to its snapshot, because Anvil was restarted or reset"
             )
 
-    def release_if_due(self) -> None:
-        """Release instalments while the chain idles, or after the user has moved its clock."""
-        if time.monotonic() < self._release_at:
+    def tend_if_due(self) -> None:
+        """Keep up with the clock while the chain idles, or after the user has moved it."""
+        if time.monotonic() < self._tend_at:
             return
+        self._release_instalments()
+        if self._reporters:
+            self._skip_backlog()
+        self._tend_at = time.monotonic() + _TEND_SECONDS
+
+    def _release_instalments(self) -> None:
         account = dev_accounts.account(dev_accounts.KEEPER)
         keeper = KeySigner(account.address, lambda: account.key)
         try:
             self._on_chain(lambda actors: release_due(actors.platform, keeper))
         except RackstreamError as error:
             _say(f"warning: instalments could not be released: {error}")
-        self._release_at = time.monotonic() + _RELEASE_SECONDS
+
+    def _skip_backlog(self) -> None:
+        """Report skipped days in bulk, after the user has mined a block far ahead."""
+
+        async def skip(actors: Actors) -> None:
+            newest = await actors.platform.client.block()
+            await SimulatedAgent(actors.platform, self._reporters, _say).skip_backlog(newest.time)
+
+        try:
+            self._on_chain(skip)
+        except RackstreamError as error:
+            _say(f"warning: skipped hours could not be reported in bulk: {error}")
 
     def compact_if_due(self) -> None:
         if self._saver is not None:

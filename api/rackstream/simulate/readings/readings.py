@@ -112,6 +112,7 @@ class LocalAgent:
         try:
             delivery = await self._finish(platform, agent)
             if delivery is None or delivery.body != body:
+                await agent.skip_backlog(await platform.now())
                 delivery = self._unfinished = await self._plan(platform, agent, body)
                 await self._finish(platform, agent)
         except PeerUnavailable as error:
