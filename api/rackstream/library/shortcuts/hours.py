@@ -106,7 +106,7 @@ DOWN: Final = GpuHour(Fraction(), Fraction(), Fraction())
 
 
 def cluster_samples(
-    gpus: GpuSet, epoch: Epoch, hours: Mapping[str, GpuHour], from_ms: int = 0
+    gpus: GpuSet, epoch: Epoch, hours: Mapping[str, Means], from_ms: int = 0
 ) -> list[Sample]:
     """Build the samples of the GPUs that `hours` names, for the hour's time from `from_ms` on."""
     start_ms, end_ms = epoch_window_ms(epoch)

@@ -13,7 +13,14 @@ import structlog
 from aiohttp import web
 
 from rackstream.base.clock import Clock
-from rackstream.domain.errors import Conflict, InvalidInput, Malformed, NotFound, RackstreamError
+from rackstream.domain.errors import (
+    Conflict,
+    InvalidInput,
+    Malformed,
+    NotFound,
+    Oversized,
+    RackstreamError,
+)
 from rackstream.oracle.agent.sources.push import PushSource
 
 _log = structlog.get_logger(__name__)
@@ -27,6 +34,7 @@ _BODY_SECONDS: Final = 30
 
 _STATUS: Final = (
     (Malformed, HTTPStatus.BAD_REQUEST),
+    (Oversized, HTTPStatus.REQUEST_ENTITY_TOO_LARGE),
     (InvalidInput, HTTPStatus.UNPROCESSABLE_ENTITY),
     (NotFound, HTTPStatus.NOT_FOUND),
     (Conflict, HTTPStatus.CONFLICT),

@@ -68,6 +68,7 @@ from rackstream.simulate.localnet.services import (
 from rackstream.simulate.localnet.setup.actors import Actors, actors_on
 from rackstream.simulate.localnet.workspace import claimed, clear
 from rackstream.simulate.readings import oracle_page
+from rackstream.simulate.readings.bookmarks import Bookmarks
 
 _POLL_MS: Final = 50
 _TEND_SECONDS: Final = 10
@@ -116,6 +117,7 @@ class LocalSystem:
         self._gateway: GatewayOptions | None = None
         self._toy_ports: dict[ClusterId, int] = {}
         self._web = WebOptions(_later_port(options, 3), self._workspace.state / "documents")
+        self._bookmarks = Bookmarks(self._workspace.state / "bookmark.json")
         self._branches: list[_BranchPoint] = []
         self._saver: ChainSaver | None = None
         self._tend_at = time.monotonic() + _TEND_SECONDS
@@ -142,15 +144,25 @@ class LocalSystem:
         if isinstance(self._node, Anvil):
             self._snapshot = rpc(self._node.port, "evm_snapshot")
         self._reporters = self._running_reporters()
+        database_url = None
         if is_own_reporter and not self._reporters:
             self._start_reporter()
-            self._report_lost_hours()
+            database_url = self._reporter_database()
+            self._report_lost_hours(database_url)
         elif not self._reporters:
             _say("This chain has reporters of its own, so none was started.")
         connection = Connection([self._node.url], LOCAL_CHAIN_ID, str(self._folder.records))
         port = self._ports["readings"]
         save = self._saver.save if self._saver else lambda: None
-        app = oracle_page.create_app(connection, port, self._reporters, say=_say, save=save)
+        app = oracle_page.create_app(
+            connection,
+            port,
+            self._reporters,
+            database_url=database_url,
+            bookmarks=self._bookmarks,
+            say=_say,
+            save=save,
+        )
         self._ending.enter_context(serving_in_thread(app, listen(HOST, port)))
         self._folder.write_console_files(self._node.url)
 
@@ -303,6 +315,7 @@ class LocalSystem:
 
     def _revert(self, port: int, snapshot: str) -> None:
         self._stop_services()
+        self._bookmarks.clear()
         if not rpc(port, "evm_revert", snapshot):
             raise Conflict(
                 "the chain cannot go back to its snapshot, because Anvil was restarted or reset"
@@ -417,9 +430,11 @@ class LocalSystem:
         urls = LocalUrls(self._node.url, self._reporters, shlex.join(command))
         local_urls.save(self._folder.records, urls)
 
-    def _report_lost_hours(self) -> None:
+    def _reporter_database(self) -> str:
         [reporter] = self._running["reporter"].reporters
-        url = self._databases.url(database_name(reporter.account))
+        return self._databases.url(database_name(reporter.account))
+
+    def _report_lost_hours(self, url: str) -> None:
         self._on_chain(lambda actors: lost_hours.report_again(actors.platform, url, _say))
 
     def _replace(self, name: str) -> ServiceProcesses:

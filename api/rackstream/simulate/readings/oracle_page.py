@@ -5,7 +5,7 @@ documentation, so that "Try it out" reaches both halves from one origin.
 """
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from functools import cache
 from typing import Any, Final
 
@@ -14,6 +14,7 @@ from fastapi import APIRouter, FastAPI, Request, Response
 
 from rackstream.base.http.body_limit import BULK_MAX_BYTES
 from rackstream.base.http.limited import LimitedClient
+from rackstream.chain.platform import Platform
 from rackstream.domain.errors import (
     ConfigurationError,
     NotAuthorised,
@@ -27,6 +28,9 @@ from rackstream.kit.service.web.application import make_app
 from rackstream.kit.service.web.openapi import problems, read_body, request_body
 from rackstream.oracle.agent.push_route import MAX_BYTES, READINGS_PATH
 from rackstream.oracle.agent.sources.posts import MIN_SECONDS, Recorded
+from rackstream.simulate.readings import history_rows
+from rackstream.simulate.readings.bookmarks import Bookmarks
+from rackstream.simulate.readings.history import Histories, RecordedHistory
 from rackstream.simulate.readings.readings import LocalAgent
 
 _FORWARDED: Final = (
@@ -75,10 +79,13 @@ _READING: Final = {
         },
     },
 }
-_BODY: Final = request_body(
-    {"oneOf": [_READING, {"type": "array", "items": _READING, "minItems": 1}]},
-    example={"uptime": 0.99, "utilisation": 0.8},
+_POST: Final = {"oneOf": [_READING, {"type": "array", "items": _READING, "minItems": 1}]}
+_BODY: Final = request_body(_POST, example={"uptime": 0.99, "utilisation": 0.8})
+_HISTORY_BODY: Final = request_body(
+    {"type": "array", "items": _POST, "minItems": 1, "maxItems": history_rows.MAX_HOURS},
+    example=[{"uptime": 1, "utilisation": 0.8, "watts": 420}, {"uptime": 0.5, "watts": 60}],
 )
+_PROBLEMS: Final = problems(400, 403, 404, 409, 413, 422, 503)
 
 
 class ForeignPage(NotAuthorised):
@@ -90,40 +97,59 @@ def create_app(
     port: int,
     reporters: Sequence[str],
     *,
+    database_url: str | None,
+    bookmarks: Bookmarks,
     say: Callable[[str], None],
     save: Callable[[], None],
 ) -> FastAPI:
-    """`save` is called before each post is answered, so that no crash undoes that post."""
+    """`save` is called before each post is answered, so that no crash undoes that post.
+    `database_url` is the reporter's, if this system has started it."""
     router = APIRouter(tags=["readings"])
     one_at_a_time = asyncio.Lock()
-    agent = LocalAgent(reporters, say)
+    agent = LocalAgent(reporters, bookmarks, say)
+    histories = Histories(
+        local_agent=agent,
+        bookmarks=bookmarks,
+        reporters=reporters,
+        database_url=database_url,
+        say=say,
+    )
     own_origins = (None, f"http://127.0.0.1:{port}", f"http://localhost:{port}")
 
-    @router.post(
-        READINGS_PATH,
-        summary="Post readings",
-        responses=problems(400, 403, 404, 409, 413, 422, 503),
-        openapi_extra=_BODY,
-    )
-    async def post_readings(request: Request) -> Recorded:
-        """Takes one reading or a list, as a real agent does. If their period has not passed yet,
-        this moves the chain's clock to its end. Numbers may be in quotes."""
+    async def take[Answer](
+        request: Request, max_bytes: int, accept: Callable[[Platform, bytes], Awaitable[Answer]]
+    ) -> Answer:
         # Browsers send this header with every POST, and no page can remove it.
         if request.headers.get("Origin") not in own_origins:
             raise ForeignPage(
                 "pages of another site cannot post readings: use this server's own page, or a"
                 " script"
             )
-        body = await read_body(request, MAX_BYTES)
+        body = await read_body(request, max_bytes)
         async with one_at_a_time:
             platform = await open_platform(connection, "presence", say)
             try:
-                return await agent.accept(platform, body)
+                return await accept(platform, body)
             except ConfigurationError as error:
                 raise Unavailable(error.message) from error
             finally:
                 await platform.client.close()
                 await asyncio.to_thread(save)
+
+    @router.post(READINGS_PATH, summary="Post readings", responses=_PROBLEMS, openapi_extra=_BODY)
+    async def post_readings(request: Request) -> Recorded:
+        """Takes one reading or a list, as a real agent does. If their period has not passed yet,
+        this moves the chain's clock to its end. Numbers may be in quotes."""
+        return await take(request, MAX_BYTES, agent.accept)
+
+    @router.post(
+        "/v1/history", summary="Post many hours", responses=_PROBLEMS, openapi_extra=_HISTORY_BODY
+    )
+    async def post_history(request: Request) -> RecordedHistory:
+        """Takes a list with one row for each hour, up to a year and 16 MiB. A row is a reading or a
+        list of readings. All rows are checked first. The first one becomes the chain's next hour,
+        unless the rows have an `epoch`. After a failure, the same body continues the history."""
+        return await take(request, history_rows.MAX_BYTES, histories.accept)
 
     app = make_app(
         title="Rackstream oracle",

@@ -18,6 +18,7 @@ from rackstream.library.shortcuts.downtime import name_clusters
 from rackstream.library.shortcuts.hours import (
     AGENT_SIGNER,
     SimulatedAgent,
+    catch_up,
     describe_dispute_window,
 )
 from rackstream.oracle.agent.sources.coverage import LATE_MS, Coverage, Covered, hour_start
@@ -29,6 +30,7 @@ from rackstream.oracle.agent.sources.posts import (
     read_post,
 )
 from rackstream.own.instalments.local_clock import move_clock_releasing
+from rackstream.simulate.readings.bookmarks import Bookmarks, Portion
 from rackstream.simulate.readings.punctuality import Clocks, describe_lateness
 
 _MAX_SKIPPED_MS: Final = 31 * 24 * EPOCH_MS
@@ -99,8 +101,11 @@ class _Delivery:
 class LocalAgent:
     """The agent of all clusters with simulated GPUs, which share the chain's clock."""
 
-    def __init__(self, reporters: Sequence[str], say: Callable[[str], None]) -> None:
+    def __init__(
+        self, reporters: Sequence[str], bookmarks: Bookmarks, say: Callable[[str], None]
+    ) -> None:
         self._reporters = reporters
+        self._bookmarks = bookmarks
         self._say = say
         self._clusters: dict[ClusterId, _Cluster] = {}
         self._unfinished: _Delivery | None = None
@@ -112,12 +117,46 @@ class LocalAgent:
         try:
             delivery = await self._finish(platform, agent)
             if delivery is None or delivery.body != body:
-                await agent.skip_backlog(await platform.now())
-                delivery = self._unfinished = await self._plan(platform, agent, body)
-                await self._finish(platform, agent)
+                (entries,) = await with_cluster_ids(platform, [parse_entries(body)])
+                post = read_post(entries, await self.gpus(platform))
+                if post.end_ms and await self._bookmarks.count_recorded(agent, body, 1):
+                    await catch_up(platform, self._say, closes_last_hour=False)
+                    return post.answer(post.end_ms, [])
+                delivery = await self._plan(platform, agent, post, body)
+                # Without an epoch, the same body is the next period's post.
+                await self._start(platform, delivery, Portion(body, 0, 1) if post.end_ms else None)
         except PeerUnavailable as error:
             error.reword(f"{error.message}. Send the same post again: it counts only once")
             raise
+        return await self._answer(platform, delivery)
+
+    async def gpus(self, platform: Platform) -> dict[str, PostedGpu]:
+        """Bring the chain up to date for the next post, and return the GPUs that it can name."""
+        agent = SimulatedAgent(platform, self._reporters, self._say)
+        await self._finish(platform, agent)
+        await agent.skip_backlog(await platform.now())
+        clusters = await self._read_clusters(platform, agent)
+        return {name: gpu for cluster in clusters for name, gpu in cluster.coverage.gpus.items()}
+
+    async def accept_row(self, platform: Platform, post: Post, portion: Portion) -> list[str]:
+        """Take one row of a history, after `gpus`. Returns the warnings."""
+        agent = SimulatedAgent(platform, self._reporters, self._say)
+        # A history has no time of arrival, so it is never late.
+        delivery = await self._plan(platform, agent, post, portion.body, is_timed=False)
+        await self._start(platform, delivery, portion)
+        return (await self._answer(platform, delivery)).warnings
+
+    async def _start(
+        self, platform: Platform, delivery: _Delivery, portion: Portion | None
+    ) -> None:
+        batches = [signed.batch for signed in delivery.steps[-1].batches]
+        complete = [batch for batch in batches if batch.through_ms == delivery.end_ms]
+        if portion and complete and not delivery.post.refused:
+            self._bookmarks.save(portion, complete[-1].cluster_id, delivery.end_ms)
+        self._unfinished = delivery
+        await self._finish(platform, SimulatedAgent(platform, self._reporters, self._say))
+
+    async def _answer(self, platform: Platform, delivery: _Delivery) -> Recorded:
         if self._answered_at is None and (window := await describe_dispute_window(platform)):
             delivery.warnings.append(window)
         self._answered_at = await _read_clocks(platform)
@@ -136,12 +175,17 @@ class LocalAgent:
             raise
         return delivery
 
-    async def _plan(self, platform: Platform, agent: SimulatedAgent, body: bytes) -> _Delivery:
-        """Judge a post, and sign its samples."""
-        entries = [await _with_cluster_id(platform, entry) for entry in parse_entries(body)]
-        clusters = await self._read_clusters(platform, agent)
-        gpus = {name: gpu for cluster in clusters for name, gpu in cluster.coverage.gpus.items()}
-        post = read_post(entries, gpus)
+    async def _plan(
+        self,
+        platform: Platform,
+        agent: SimulatedAgent,
+        post: Post,
+        body: bytes,
+        *,
+        is_timed: bool = True,
+    ) -> _Delivery:
+        """Choose a post's period, and sign its samples."""
+        clusters = list(self._clusters.values())
         arrival = await _read_clocks(platform)
         for cluster in clusters:
             cluster.coverage.check(post, max(arrival.chain_ms, post.end_ms or 0))
@@ -152,7 +196,8 @@ class LocalAgent:
         at_ms, posted = _schedule(post, clusters, now_ms)
         if post.is_hourly and at_ms > now_ms:
             _require_valid(post)
-        warnings = list(filter(None, [describe_lateness(post, arrival, self._answered_at)]))
+        lateness = describe_lateness(post, arrival, self._answered_at)
+        warnings = [lateness] if lateness and is_timed else []
         steps = []
         if early := _running_before_new_cluster(post, posted, now_ms, at_ms):
             start_ms = at_ms - EPOCH_MS
@@ -215,12 +260,18 @@ class LocalAgent:
         return _Cluster(cluster_id, spec, coverage, Progress(sent.sequence, through_ms))
 
 
-async def _with_cluster_id(platform: Platform, entry: dict[str, Any]) -> dict[str, Any]:
-    """Replace a cluster's symbol by its id. A real agent knows only the id."""
-    if isinstance(entry.get("cluster"), str):
-        names = ClusterNames(platform.registry, "GET /v1/clusters")
-        return entry | {"cluster": await names.find(entry["cluster"])}
-    return entry
+async def with_cluster_ids(
+    platform: Platform, posts: Sequence[list[dict[str, Any]]]
+) -> list[list[dict[str, Any]]]:
+    """Replace the clusters' symbols by their ids. A real agent knows only the id."""
+    names = ClusterNames(platform.registry, "GET /v1/clusters")
+
+    async def with_id(entry: dict[str, Any]) -> dict[str, Any]:
+        if isinstance(entry.get("cluster"), str):
+            return entry | {"cluster": await names.find(entry["cluster"])}
+        return entry
+
+    return [[await with_id(entry) for entry in entries] for entries in posts]
 
 
 async def _read_clocks(platform: Platform) -> Clocks:

@@ -37,11 +37,12 @@ def test_lateness__five_minutes_after_the_hour__is_named(reading, arrival, previ
     ("reading", "arrival", "previous"),
     [
         (DATED, clocks(HOUR + 90, HOUR + 90), None),
+        (DATED, clocks(9_000 * HOUR, 5), None),
         (SUMMARY, clocks(HOUR + 5, HOUR + 5), clocks(5, 5)),
         (SUMMARY, clocks(301, HOUR + 1), clocks(300, HOUR)),
         ({"gpu": "a"}, clocks(360, 360), clocks(300, 300)),
     ],
-    ids=["dated", "hourly", "replayed", "minutes"],
+    ids=["dated", "on a chain in the past", "hourly", "replayed", "minutes"],
 )
 def test_lateness__in_time__is_none(reading, arrival, previous):
     assert warning(reading, arrival, previous) is None

@@ -118,6 +118,7 @@ async def test_post__bad_in_any_way__gets_a_4xx_that_names_the_cause(tmp_path):
         (with_second_reading(gpu="*", uptime=99.5), {}, 422, 'uptime of "*" is 99.5'),
         ("[" * 100_000, {}, 400, "JSON such as"),
         ("[]", {}, 400, "an object such as"),
+        (json.dumps([{}] * 10_003), {}, 413, "the limit is 10,002"),
         (" " * (MAX_BYTES + 1), {}, 413, "2,097,152"),
         (with_second_reading(), {"Authorization": "Bearer other"}, 401, "token"),
         (with_second_reading(), {"Authorization": ""}, 401, "token"),

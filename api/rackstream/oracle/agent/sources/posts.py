@@ -25,6 +25,7 @@ from rackstream.domain.errors import (
     Malformed,
     NotFound,
     OutOfRange,
+    Oversized,
     RackstreamError,
     short_repr,
 )
@@ -39,6 +40,9 @@ ALL_OTHERS: Final = "*"
 
 MIN_SECONDS: Final = 10
 """The shortest period that a post can state."""
+
+_MAX_SURPLUS_READINGS: Final = 10_000
+"""A post may have this many more readings than there are GPUs. Each one is refused singly."""
 
 _NUMBERS: Final = ("utilisation", "utilization", "watts", "up", "uptime")
 _FIELDS: Final = ("gpu", "cluster", "epoch", "seconds", *_NUMBERS)
@@ -106,6 +110,11 @@ class Post:
     def is_hourly(self) -> bool:
         return self.length_ms == EPOCH_MS
 
+    @property
+    def epoch(self) -> int | None:
+        """The hour that the post names, if any."""
+        return None if self.end_ms is None else self.end_ms // EPOCH_MS - 1
+
     def answer(self, end_ms: int, warnings: list[str]) -> Recorded:
         """Return the answer, or raise the error of the first refused reading."""
         for error in self.refused.values():
@@ -125,17 +134,24 @@ class Post:
 
 def parse_entries(body: bytes) -> list[dict[str, Any]]:
     """Parse one JSON object, or a list of them. Raises Malformed."""
+    return entries_of(parse_body(body))
+
+
+def parse_body(body: bytes) -> Any:
     try:
         # Unlike the standard parser, this one limits the nesting.
-        document = from_json(open_text(body).read().encode())
+        return from_json(open_text(body).read().encode())
     except ValueError:
         start = body[:60].decode(errors="replace")
         raise Malformed("the body", start, f"JSON such as {_EXAMPLE}") from None
+
+
+def entries_of(document: object) -> list[dict[str, Any]]:
     entries: list[Any] = document if isinstance(document, list) and document else [document]
     for entry in entries:
         if not isinstance(entry, dict):
             raise Malformed("a reading", entry, f"an object such as {_EXAMPLE}")
-    return [_unquote_numbers(entry) for entry in entries]
+    return entries
 
 
 def _unquote_numbers(entry: Mapping[str, Any]) -> dict[str, Any]:
@@ -148,10 +164,15 @@ def _unquote_numbers(entry: Mapping[str, Any]) -> dict[str, Any]:
     return converted
 
 
-def read_post(entries: list[dict[str, Any]], gpus: Mapping[str, PostedGpu]) -> Post:
-    """Judge a post's entries. Raises InvalidInput if its period is unclear."""
+def read_post(
+    entries: list[dict[str, Any]], gpus: Mapping[str, PostedGpu], default_seconds: int | None = None
+) -> Post:
+    """Judge a post's entries. Raises InvalidInput for too many, or for an unclear period."""
+    if len(entries) > (limit := len(gpus) + _MAX_SURPLUS_READINGS):
+        raise Oversized("readings", len(entries), limit, advice="Post one for each GPU")
+    entries = list(map(_unquote_numbers, entries))
     epoch = _shared(entries, "epoch", 0, UINT32_MAX)
-    seconds = _shared(entries, "seconds", MIN_SECONDS, EPOCH_SECONDS)
+    seconds = _shared(entries, "seconds", MIN_SECONDS, EPOCH_SECONDS) or default_seconds
     if epoch is not None and seconds not in (None, EPOCH_SECONDS):
         raise Incoherent("an epoch is a whole hour: leave out `seconds`")
     is_summary = any(map(_is_summary, entries))
@@ -159,12 +180,16 @@ def read_post(entries: list[dict[str, Any]], gpus: Mapping[str, PostedGpu]) -> P
         seconds = seconds or EPOCH_SECONDS
     by_key, refused = _by_gpu(entries, gpus)
     readings = {}
+    # GPUs that share an entry and a rating share their reading.
+    judged: dict[tuple[str | int, PostedGpu], PostedMeans] = {}
     for name, gpu in gpus.items():
         key = next((key for key in (name, gpu.cluster_id) if key in by_key), ALL_OTHERS)
         if key in by_key and key not in refused:
             label = name if key == name else f'"{ALL_OTHERS}"'
             try:
-                readings[name] = _reading(label, by_key[key], gpu)
+                if (key, gpu) not in judged:
+                    judged[key, gpu] = _reading(label, by_key[key], gpu)
+                readings[name] = judged[key, gpu]
             except InvalidInput as error:
                 refused[name] = error
     return Post(

@@ -1,12 +1,11 @@
 """The chain's current state, read once per block and shared by all components of the process."""
 
 import asyncio
+from collections import defaultdict
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final
-
-from cachetools import FIFOCache
 
 from rackstream.chain.batches import read_each, read_together
 from rackstream.chain.platform import Platform
@@ -15,9 +14,6 @@ from rackstream.chain.views import Block, Cluster, ClusterSpec, ClusterStatus
 from rackstream.domain.errors import ChainUnavailable, RackstreamError, Unavailable, UnknownCluster
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.domain.types import DAY_SECONDS, EPOCH_SECONDS, Address, ClusterId, Epoch
-
-# A specification in force never changes. The cache holds a day's epochs of 1,000 clusters.
-_MAX_SPECS: Final = 24_000
 
 # Agents switch to a new set within minutes. By the end of this time, those hours are reported.
 _HAND_OVER_SECONDS: Final = 3 * EPOCH_SECONDS
@@ -57,7 +53,8 @@ class ChainWatch:
         """The error of the last refresh; None if it succeeded."""
         self._lock = asyncio.Lock()
         self._listeners: list[Callable[[], None]] = []
-        self._specs: FIFOCache[tuple[ClusterId, Epoch], ClusterSpec] = FIFOCache(_MAX_SPECS)
+        # By cluster and first epoch: a specification, and the last epoch known to have it.
+        self._specs: defaultdict[ClusterId, dict[int, tuple[int, ClusterSpec]]] = defaultdict(dict)
         self._block_cache: dict[object, object] = {}
 
     def on_block(self, listener: Callable[[], None]) -> None:
@@ -123,13 +120,18 @@ class ChainWatch:
         """Read the specification for `epoch`. Raises UnknownCluster, Unavailable or ChainError."""
         if not 1 <= cluster_id <= self.snapshot.cluster_count:
             raise UnknownCluster(cluster_id)
-        known = self._specs.get((cluster_id, epoch))
-        if known is not None:
-            return known
-        spec, _ = await self.registry.spec_at(cluster_id, epoch)
-        # A change takes effect in a later epoch, so the current and past ones are final.
-        if epoch <= epoch_at(self.snapshot.block.time):
-            self._specs[cluster_id, epoch] = spec
+        # A change takes effect in a later epoch, so only the current and past ones are final.
+        if epoch > epoch_at(self.snapshot.block.time):
+            spec, _ = await self.once_per_block(
+                ("spec", cluster_id, epoch), lambda: self.registry.spec_at(cluster_id, epoch)
+            )
+            return spec
+        known = self._specs[cluster_id]
+        for first, (last, spec) in known.items():
+            if first <= epoch <= last:
+                return spec
+        spec, first = await self.registry.spec_at(cluster_id, epoch)
+        known[first] = epoch, spec
         return spec
 
     async def cluster(self, cluster_id: ClusterId) -> Cluster:
