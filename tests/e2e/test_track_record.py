@@ -305,6 +305,20 @@ def test_quarter__by_library_and_by_rest__has_the_utilisation_of_its_hours(aged)
     assert f"{bps / 100:.2f}%" in str(uptime)
 
 
+def test_uptime__start_and_end__has_the_hours_between_them_and_their_total(aged):
+    hours = aged.platform.uptime("DAY", days=30).hours
+    period = hours[24:-24]
+
+    uptime = aged.platform.uptime("DAY", start=period[-1].start, end=hours[23].start)
+
+    assert uptime.hours == period
+    busy = sum(hour.busy_gpu_seconds for hour in period)
+    bps = busy * 10_000 // sum(hour.contracted_gpu_seconds for hour in period)
+    assert uptime.utilisation_bps == bps
+    assert "day (UTC)" in str(uptime)
+    assert f"{bps / 100:.2f}%" in str(uptime).partition("total")[2]
+
+
 def test_portfolio__only_a_gift__has_no_gain(aged, visitor):
     portfolio = aged.platform.portfolio(DAN)
 

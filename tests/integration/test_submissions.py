@@ -421,9 +421,6 @@ async def test_post_samples__after_own_declaration_of_the_epoch__backdated(
             {"from": NOW - 60_060, "to": NOW, "step": 60}, 413, "oversized", id="1,001 steps"
         ),
         pytest.param(
-            {"from": NOW - 93 * 86_400, "to": NOW, "step": 86_400}, 413, "oversized", id="93 days"
-        ),
-        pytest.param(
             {"from": -1, "to": NOW, "step": 60}, 422, "invalid-input", id="negative start"
         ),
         pytest.param({"from": "x", "to": NOW}, 422, "invalid-input", id="start is no time"),

@@ -4,9 +4,11 @@ from collections.abc import Iterable, Sequence
 from contextlib import nullcontext
 from dataclasses import replace
 from datetime import date, tzinfo
-from typing import Concatenate
+from typing import Concatenate, Final
 
 from rackstream.chain.contracts.symbols import PLAIN_SYMBOL
+from rackstream.domain.telemetry.epochs import epoch_at
+from rackstream.domain.types import EPOCH_SECONDS, UINT32_MAX
 from rackstream.finance.auctions import commands as auctions
 from rackstream.finance.loans.commands import loans
 from rackstream.finance.offerings import commands as offerings
@@ -23,6 +25,7 @@ from rackstream.invest.share_loans import commands as share_loans
 from rackstream.invest.trades import commands as trades
 from rackstream.kit.cli.nouns import Verb
 from rackstream.library import results, values
+from rackstream.library.reports.uptime_period import epochs_between, narrowed
 from rackstream.library.results import Printout, Rows
 from rackstream.library.running.runner import Runner
 from rackstream.library.underwriting.assumptions import as_typed
@@ -43,6 +46,8 @@ from rackstream.own.shares.commands import pledges
 from rackstream.sell.leases import commands as leases
 from rackstream.sell.payments.commands import payments
 from rackstream.sell.sales.commands import DAY_LIMITS, DAYS_SHOWN, show_sales
+
+_ALL_HOURS: Final = UINT32_MAX // EPOCH_SECONDS
 
 
 class ReadingVerbs:
@@ -121,17 +126,30 @@ class ReadingVerbs:
         hours: int = income.HOURS_SHOWN,
         *,
         days: Count | None = None,
+        start: Time | None = None,
+        end: Time | None = None,
         details: bool = False,
     ) -> results.Uptime:
         """Read whether a cluster's GPUs are up, and their uptime and utilisation by the hour.
 
-        `days` replaces `hours`: `days=92` shows a quarter, with its means.
+        `days` replaces `hours`: `days=92` shows a quarter, with its means. `start` and `end` replace
+        both: they are dates or times in UTC, and choose the hours that begin from `start` until
+        before `end`. Their defaults are the cluster's first hour, and now.
         """
-        count = optional(values.count, "hours", hours, (0, 24 * 366))
+        count = optional(values.count, "hours", hours, (0, _ALL_HOURS))
         shown = income.HOURS_SHOWN if count is None else count
         if days is not None:
-            shown = 24 * values.count("days", days, (0, 366))
-        found = self._read(income.uptime, self._runner.caught_up(cluster_id), hours=shown)
+            shown = 24 * values.count("days", days, (0, _ALL_HOURS // 24))
+        period = epochs_between(
+            optional(values.time, "start", start), optional(values.time, "end", end)
+        )
+        number = self._runner.caught_up(cluster_id)
+        if period is None:
+            found = self._read(income.uptime, number, hours=shown)
+        else:
+            now = self._runner.fetch(lambda run: run.platform.now())
+            since_start = max(epoch_at(now) - period.start, 0)
+            found = narrowed(self._read(income.uptime, number, hours=since_start), period)
         return results.Uptime.read(found.showing(details))
 
     @keywords(utilization="utilisation")

@@ -1,6 +1,8 @@
 """Time series of long periods, large clusters and corrected hours."""
 
+from asyncio import sleep
 from dataclasses import replace
+from types import SimpleNamespace
 from unittest.mock import AsyncMock, Mock
 
 import pytest
@@ -10,9 +12,10 @@ from rackstream.domain.errors import Oversized
 from rackstream.domain.telemetry.epochs import EPOCH_MS
 from rackstream.domain.telemetry.figures import ClusterFigures, Measured
 from rackstream.domain.telemetry.roster import Roster
+from rackstream.domain.telemetry.rules import RuleSchedule
 from rackstream.domain.types import GRACE_SECONDS
 from rackstream.oracle.server.errors import SamplesDeleted
-from rackstream.oracle.server.http import responses
+from rackstream.oracle.server.http import periods, responses
 from rackstream.oracle.server.queries import time_series
 
 HOUR = 3_600
@@ -86,6 +89,24 @@ async def test_nearest_points__too_many_samples__widens_the_period_to_whole_step
     assert [point.start for point in points] == [*range(start - start % step, NOW, step)]
     assert points[0].figures.available_gpu_seconds == step
     assert points[-1].end == NOW
+
+
+@pytest.mark.parametrize(("days", "step_days"), [(120, 1), (1_100, 2)])
+async def test_nearest_points__long_period__has_coarser_steps_and_every_hour(
+    series, sums, days, step_days
+):
+    sums |= dict.fromkeys(range(EPOCH - 24 * days - 5, EPOCH), sums[EPOCH - 1])
+    series.watch.cluster.return_value.first_epoch = min(sums)
+    series.watch.spec = lambda *_: sleep(0, SimpleNamespace(gpu_max_power_watts=700))
+    series.admissions.unproven = lambda *_: sleep(0, ())
+    series.schedule = RuleSchedule({1: 0})
+    start = EPOCH * HOUR - days * 24 * HOUR
+    step = periods.default_step(start, EPOCH * HOUR)
+
+    points = await series.nearest_points(1, start, EPOCH * HOUR, step)
+
+    assert len(points) == days // step_days
+    assert time_series.total_of(points).available_gpu_seconds == days * 24 * HOUR
 
 
 async def test_nearest_points__few_samples__keeps_the_exact_period(series):

@@ -65,5 +65,8 @@ def default_start(end: int, first_epoch: int, hours: int | None = None) -> int:
 
 
 def default_step(start: int, end: int) -> int:
+    """The finest step that fits. One point is kept free, because the period may be widened."""
+    min_step = -((start - end) // (MAX_POINTS - 1))
+    whole_days = min_step + -min_step % DAY_SECONDS
     steps = (DEFAULT_STEP_SECONDS, EPOCH_SECONDS)
-    return next((step for step in steps if end - start <= MAX_POINTS * step), DAY_SECONDS)
+    return next((step for step in steps if min_step <= step), whole_days)

@@ -149,7 +149,7 @@ async def get_metrics(
             ge=60,
             le=UINT32_MAX,
             description="The time that each point covers, in seconds. Default: five minutes, an"
-            " hour or a day, whichever first gives at most 1,000 points.",
+            " hour or whole days, whichever first gives fewer than 1,000 points.",
         ),
     ] = None,
     by_gpu: Annotated[
@@ -174,15 +174,14 @@ async def get_metrics(
 ) -> schemas.MetricSeries:
     """Returns a cluster's metrics as a time series. They are computed from this reporter's samples,
     with the same formulas as reports. GPUs without samples count as down. A series has at most
-    1,000 points, covers at most 92 days, and never extends into the future. It leaves out the time
-    before the cluster went live, and after it retired. If `from` and `to` name the same epoch, the
-    series covers that hour.
+    1,000 points, and never extends into the future. It leaves out the time before the cluster went
+    live, and after it retired. If `from` and `to` name the same epoch, the series covers that hour.
 
     If `from` and `step` are multiples of 300, finished hours come from stored sums. All other time
     is computed from raw samples. If that would take over 500,000 samples, only the hours with
     stored sums are returned. If there are none, a request with `step` or `byGpu` is refused. Any
-    other is widened to whole steps, and leaves out the time that would still need too many samples.
-    Each point names its own period.
+    other is widened to whole steps or hours, and leaves out the time that would still need too many
+    samples. Each point names its own period.
 
     If an hour was simulated, or corrected by a dispute, its metrics on chain are spread evenly over
     it. With `byGpu`, a corrected hour keeps its samples.

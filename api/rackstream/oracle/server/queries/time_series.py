@@ -2,11 +2,12 @@
 epochs where it can, and the raw samples otherwise."""
 
 import asyncio
-from bisect import bisect_left
+from bisect import bisect_left, bisect_right
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from itertools import chain, groupby, pairwise
+from operator import attrgetter
 from typing import Final
 
 from rackstream.base.clock import Clock
@@ -32,7 +33,6 @@ from rackstream.domain.telemetry.shard_jobs import batches_in
 from rackstream.domain.telemetry.shards import PERIOD_MS, StoredBatches
 from rackstream.domain.types import (
     BPS,
-    DAY_SECONDS,
     EPOCH_SECONDS,
     UINT32_MAX,
     ClusterId,
@@ -46,9 +46,6 @@ from rackstream.oracle.server.samples.manifests import Manifests
 
 MAX_POINTS: Final = 1_000
 MIN_STEP_SECONDS: Final = 60
-
-MAX_SECONDS: Final = 92 * DAY_SECONDS + EPOCH_SECONDS
-"""The longest quarter, in which summer time ends."""
 
 MAX_SAMPLES: Final = 500_000
 """The most samples that one request may read. Processing this many takes a few seconds."""
@@ -114,21 +111,21 @@ class TimeSeries:
         self, cluster_id: ClusterId, start: int, end: int, step: int
     ) -> list[Point]:
         """Like `points`, but answer even if the samples are too many or deleted. `step` must be
-        five minutes, an hour or a day.
+        five minutes or whole hours.
 
         1. Compute the exact period.
-        2. Otherwise widen it to whole steps, for which finished hours have stored sums.
+        2. Otherwise widen it to whole steps or hours, for which finished hours have stored sums.
         3. Otherwise read no samples. An hour without sums has its metrics on chain, or no points.
         """
         self._check(start, end, step)
         with suppress(Oversized, SamplesDeleted):
             return await self._compute(cluster_id, range(start, end, step))
-        whole_steps = range(start - start % step, end + -end % step, step)
+        grid = min(step, EPOCH_SECONDS)
+        widened = range(start - start % grid, end + -end % grid, step)
         try:
-            points = await self._compute(cluster_id, whole_steps)
+            return await self._compute(cluster_id, widened)
         except Oversized, SamplesDeleted:
-            points = await self._compute(cluster_id, whole_steps, reads_samples=False)
-        return points[-MAX_POINTS:]
+            return await self._compute(cluster_id, widened, reads_samples=False)
 
     async def _compute(
         self,
@@ -141,17 +138,14 @@ class TimeSeries:
         start = period.start
         step = period.step
         cluster = await self.watch.cluster(cluster_id)
+        # Time before going live and after retiring is not downtime. The steps keep their grid.
+        measured_from = max(start, cluster.first_epoch * EPOCH_SECONDS)
+        start += (measured_from - start) // step * step
         end = min(period.stop, self.clock.now())
-        if end <= start:
+        if cluster.last_epoch:
+            end = min(end, (cluster.last_epoch + 1) * EPOCH_SECONDS)
+        if not cluster.first_epoch or end <= measured_from:
             return []
-        live_from = cluster.first_epoch * EPOCH_SECONDS
-        live_until = (cluster.last_epoch + 1) * EPOCH_SECONDS if cluster.last_epoch else end
-        measured_from = start
-        if live_from < end and start < live_until:
-            # Time before going live and after retiring is not downtime. The steps keep their grid.
-            measured_from = max(start, live_from)
-            start += (measured_from - start) // step * step
-            end = min(end, live_until)
         is_aligned = (start * 1_000) % PERIOD_MS == 0 and (step * 1_000) % PERIOD_MS == 0
         parts = await self._parts(
             cluster_id,
@@ -197,7 +191,8 @@ class TimeSeries:
         sums = await self.closed_shards.sums(cluster_id, first, last) if uses_sums else {}
         posted = await self.reports.hours(cluster_id, range(first, last + 1))
         parts: list[_Part] = []
-        for epoch in map(Epoch, range(first, last + 1)):
+        # Newest first, because reading a specification also gives it for the earlier hours.
+        for epoch in map(Epoch, range(last, first - 1, -1)):
             from_ms, until_ms = epoch_window_ms(epoch)
             from_ms = max(from_ms, period.start * 1_000)
             until_ms = min(until_ms, period.stop * 1_000)
@@ -238,7 +233,7 @@ class TimeSeries:
                     is_corrected=hour is not None and hour.is_corrected,
                 )
             )
-        return parts
+        return parts[::-1]
 
     async def _batches(
         self, cluster_id: ClusterId, parts: Sequence[_Part], step: int, by_gpu: bool
@@ -307,13 +302,6 @@ class TimeSeries:
             )
         if step < MIN_STEP_SECONDS:
             raise OutOfRange("step", step, minimum=MIN_STEP_SECONDS, maximum=UINT32_MAX)
-        if end - start > MAX_SECONDS:
-            raise Oversized(
-                "seconds between `from` and `to`",
-                end - start,
-                MAX_SECONDS,
-                advice=f"Ask for at most {MAX_SECONDS // DAY_SECONDS} days",
-            )
         points = len(range(start, end, step))
         if points > MAX_POINTS:
             raise Oversized(
@@ -380,9 +368,8 @@ def _points(
     for start, end in windows:
         gpus: dict[GpuId, list[Measured]] = {}
         summed: list[Measured] = []
-        within = [
-            part for part in parts if part.from_ms < end * 1_000 and start * 1_000 < part.until_ms
-        ]
+        first_part = bisect_right(parts, start * 1_000, key=attrgetter("until_ms"))
+        within = parts[first_part : bisect_left(parts, end * 1_000, key=attrgetter("from_ms"))]
         if not within:
             continue
         for part in within:
