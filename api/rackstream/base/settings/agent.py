@@ -155,11 +155,15 @@ class AgentSettings(DirectorySettings, KeySettings):
 
     idle_watts: int = Field(100, ge=0, le=100_000)
     """Power of an idle GPU. Estimated power rises linearly with use, up to PEAK_WATTS. The source
-    push estimates only if both are set."""
+    push bills this for a reading without `watts`, or nothing if it is not set."""
 
     peak_watts: int = Field(DEFAULT_PEAK_WATTS, ge=1, le=100_000)
     """Power of a fully used GPU, in watts. The source push refuses a reading that is above
     both 1.25 times this and 875."""
+
+    estimates_power: bool = False
+    """Whether the source push bills the busy time of a reading without `watts` at PEAK_WATTS, which
+    must then be set to the power that a busy GPU really draws."""
 
     billable: BillableKind | None = None
     """Which GPU time counts as billable: busy (all busy time) or none. Default: busy for a trace,
@@ -291,6 +295,11 @@ class AgentSettings(DirectorySettings, KeySettings):
         if not self.gpus or self.port is None:
             raise ValueError(
                 "the source `push` needs RACKSTREAM_AGENT_GPUS and RACKSTREAM_AGENT_PORT"
+            )
+        if self.estimates_power and "peak_watts" not in self.model_fields_set:
+            raise ValueError(
+                "RACKSTREAM_AGENT_ESTIMATES_POWER needs the power of a busy GPU: set"
+                " RACKSTREAM_AGENT_PEAK_WATTS"
             )
         if self.push_token_file is None and self.chain_id != LOCAL_CHAIN_ID:
             raise ValueError(

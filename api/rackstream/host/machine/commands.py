@@ -151,6 +151,12 @@ _file_option: Final = click.option(
     help="Post the readings yourself, for this many GPUs or for the UUIDs in this file.",
 )
 @click.option(
+    "--watts",
+    metavar="measured|WATTS",
+    help="For --push: the readings have measured watts, or a busy GPU draws this many. Required"
+    " with real money.",
+)
+@click.option(
     "--account",
     metavar="ALIAS",
     help="An account of yours to own the cluster. Default: a new key with its password on disk.",
@@ -185,6 +191,8 @@ def init(path: Path, **given: Any) -> None:
         raise click.UsageError(
             "--push, --prometheus, --dcgm-url and --amd-url cannot be used together"
         )
+    if given["watts"] and not given["push"]:
+        raise click.UsageError("--watts needs --push")
     if (given["selector"] or given["token_file"]) and not given["prometheus"]:
         raise click.UsageError("--selector and --token-file need --prometheus")
     with _file_errors(path):

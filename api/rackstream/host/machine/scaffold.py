@@ -79,6 +79,7 @@ class Answers:
     yes: bool
     cluster_file: Path | None = None
     push: str | None = None
+    watts: str | None = None
 
     @property
     def is_own(self) -> bool:
@@ -216,6 +217,8 @@ def _read_cluster_file(path: Path, found: Hardware | None) -> dict[str, Any]:
             value=count,
             limit=len(found.uuids),
         )
+    if "estimates_power" in found.agent:
+        posted_readings.require_registered(found.max_watts, cluster.typed_spec.gpu_max_power_watts)
     content = self_contained(read_table(path), cluster)
     content.pop("issuer", None)
     del content["spec"]["gpuCount"], content["spec"]["gpuSetRoot"]
@@ -335,7 +338,9 @@ async def _find_gpus(answers: Answers, chain: _Chain, say: Callable[[str], None]
         say("warning: this cluster is attested, so each node needs an agent: `init --as node`.")
     try:
         if answers.push:
-            found = posted_readings.declared_gpus(answers.push, chain.rating)
+            is_real_money = not (answers.is_own or chain.deployment.is_test_money)
+            watts = posted_readings.stated_watts(answers.watts, is_real_money=is_real_money)
+            found = posted_readings.declared_gpus(answers.push, chain.rating, watts)
         else:
             found = await hardware.find(source)
     except hardware.NoDriver as error:

@@ -298,6 +298,7 @@ async def _sample_and_send(
             outbox=outbox,
             reporters=settings.reporters,
             unproven=lambda: prover.alerts if prover else (),
+            unmetered=source.alerts if isinstance(source, PushSource) else tuple,
             routes=routes,
         )
         async with health:
@@ -385,10 +386,9 @@ def _source(settings: AgentSettings, outbox: Outbox) -> Source:
 
 
 def _push_source(settings: AgentSettings, outbox: Outbox) -> PushSource:
-    # Holders pay for an estimate, so it never rests on default ratings.
-    is_rated = {"idle_watts", "peak_watts"} <= settings.model_fields_set
-    idle_watts = settings.idle_watts if is_rated else None
-    gpu = PostedGpu(settings.cluster_id, idle_watts, settings.peak_watts)
+    # Holders pay for readings without `watts`, so the default idle power does not apply.
+    idle_watts = settings.idle_watts if "idle_watts" in settings.model_fields_set else 0
+    gpu = PostedGpu(settings.cluster_id, idle_watts, settings.peak_watts, settings.estimates_power)
     # Otherwise a later change to another source would bill the GPUs' own counters as one leap.
     EnergyCounters(settings.health_folder).restart(settings.gpus)
     return PushSource(

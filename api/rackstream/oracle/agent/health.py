@@ -24,6 +24,7 @@ async def serving_health(
     outbox: Outbox,
     reporters: Sequence[str],
     unproven: Callable[[], Sequence[str]] = tuple,
+    unmetered: Callable[[], Sequence[str]] = tuple,
     routes: Sequence[RouteDef] = (),
 ) -> AsyncIterator[None]:
     """Serve the health endpoints and `routes` during the `with` block, if `port` is set."""
@@ -51,6 +52,7 @@ async def serving_health(
                     name: redacted(text) for name, text in sampler.unregistered.items()
                 },
                 "unproven": [redacted(alert) for alert in unproven()],
+                "unmetered": list(unmetered()),
                 "undelivered": {host_of(url): outbox.undelivered(url) for url in reporters},
                 "rejected": {host_of(url): text for url, text in outbox.rejecting.items()},
             },

@@ -252,7 +252,9 @@ class LocalAgent:
         if known and is_unchanged and reported_ms <= known.coverage.closed_ms:
             return known
         records = agent.gpus(cluster_id, epoch)
-        rating = PostedGpu(cluster_id, spec.gpu_idle_power_watts, spec.gpu_max_power_watts)
+        rating = PostedGpu(
+            cluster_id, spec.gpu_idle_power_watts, spec.gpu_max_power_watts, estimates_power=True
+        )
         gpus = {record.uuid: rating for record in records}
         through_ms = max(sent.through_ms, reported_ms)
         interval_ms = min(record.sample_interval_ms for record in records)

@@ -5,7 +5,9 @@ import stat
 import pytest
 from ape import chain
 
+from rackstream.domain.errors import ConfigurationError
 from rackstream.host.machine import backup, config, programs
+from rackstream.host.machine.gpus import posted_readings
 from tests.support.cli.hosting import run
 
 UUID = "GPU-5a5a5a5a-1111-2222-3333-000000000001"
@@ -33,11 +35,35 @@ def test_init__list_of_gpus__registers_them_and_keeps_the_token_private(init, tm
     assert token.read_text().strip() not in said
 
 
+def test_init__stated_busy_power__is_the_maximum_that_holders_see(init, tmp_path):
+    said = init("--gpu H200 --push 8 --watts 300").output
+
+    written = config.read(tmp_path / "rackstream.toml")
+    assert written.cluster.typed_spec.gpu_max_power_watts == 300
+    assert programs._source_settings(written, "push")["peak_watts"] == "300"
+    assert programs.setting_of(written, "agent", "estimates_power") == "true"
+    assert '"watts"' not in said
+
+
+def test_stated_watts__real_money__needs_a_choice():
+    assert posted_readings.stated_watts("measured", is_real_money=True) is None
+    with pytest.raises(ConfigurationError, match="--push needs --watts"):
+        posted_readings.stated_watts(None, is_real_money=True)
+
+
+def test_declared_gpus__other_power_than_the_registered__is_refused():
+    with pytest.raises(ConfigurationError, match="holders see the cluster's maxPower of 700 W"):
+        posted_readings.declared_gpus("8", posted_readings.Rating(100, 700), watts=300)
+
+
 @pytest.mark.parametrize(
     ("options", "reason"),
     [
         ("--push 0", "number of GPUs"),
         ("--push 2001", "number of GPUs"),
+        ("--push 8 --watts 0.3", "whole watts"),
+        ("--push 8 --watts 3", "--watts is 3"),
+        ("--watts 300", "needs --push"),
         ("--push missing.txt", "missing.txt"),
         ("--push 8 --dcgm-url http://127.0.0.1:1", "cannot be used together"),
     ],

@@ -40,9 +40,9 @@ START = 500_000 * HOUR
 class Agent:
     """A source on a manual clock, whose seconds count from a full hour."""
 
-    def __init__(self, folder, gpus="ab", idle_watts=100):
+    def __init__(self, folder, gpus="ab", idle_watts=100, *, estimates_power=False):
         self.folder = folder
-        self.gpus = dict.fromkeys(gpus, PostedGpu(1, idle_watts, 700))
+        self.gpus = dict.fromkeys(gpus, PostedGpu(1, idle_watts, 700, estimates_power))
         self.samples = []
         self.labels = set()
         self.second = 0
@@ -150,18 +150,29 @@ async def test_post__one_bad_value__keeps_the_other_gpus_and_names_that_one(faul
     assert [(await agent.hour(0, name))[0] for name in "abc"] == [60, 0, 60]
 
 
-async def test_post__without_watts__is_modelled_and_needs_both_ratings(tmp_path):
-    agent = Agent(tmp_path)
-    await agent.post(HOUR + 5, {"uptime": 0.99, "utilisation": 0.8})
+@pytest.mark.parametrize(
+    ("rating", "watt_hours", "alerts"),
+    [
+        pytest.param({"estimates_power": True}, 579, 0, id="stated busy power"),
+        pytest.param({}, 99, 1, id="idle power"),
+        pytest.param({"idle_watts": 0}, 0, 1, id="no power"),
+    ],
+)
+async def test_post__without_watts__is_up_and_billed_only_as_stated(
+    rating, watt_hours, alerts, tmp_path
+):
+    agent = Agent(tmp_path, **rating)
+    answer = await agent.post(HOUR + 5, {"uptime": 0.99, "utilisation": 0.8})
 
-    assert await agent.hour(0) == (3_564, 2_880, 579)
+    assert await agent.hour(0) == (3_564, 2_880, watt_hours)
     assert agent.labels == {EnergySource.MODELLED}
-    with pytest.raises(InvalidInput, match="watts"):
-        await Agent(tmp_path / "unrated", idle_watts=None).post(HOUR, {"uptime": 1})
+    assert len(answer.warnings) == alerts
+    assert agent.source.alerts() == answer.warnings
+    assert (await agent.post(2 * HOUR + 5, {"uptime": 1, "watts": 300})).warnings == []
 
 
 async def test_post__kilowatts_without_a_rating__are_refused(tmp_path):
-    agent = Agent(tmp_path, idle_watts=None)
+    agent = Agent(tmp_path, idle_watts=0)
 
     with pytest.raises(InvalidInput, match="not kilowatts"):
         await agent.post(60, {"gpu": "*", "utilisation": 0.9, "watts": 1.4})

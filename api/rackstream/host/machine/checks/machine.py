@@ -40,6 +40,10 @@ BACKUP_FILE: Final = "last-backup"
 
 _BACKUP_DAYS: Final = 2
 _PRICE_DAYS: Final = 14
+_STATE_POWER: Final = (
+    "if you cannot measure it, set maxPower to the power of a busy GPU, and estimatesPower = true"
+    " in [agent]. Then run `rackstream apply`, and restart `serve`"
+)
 _NAMED_GPUS: Final = 3
 
 _UNREGISTERED_UP_TO_0_12: Final = re.compile("GPU (.+) is not registered for this agent")
@@ -178,6 +182,7 @@ async def _gpus(config: Config, platform: Platform, answer: Mapping[str, Any]) -
     # A machine can have GPUs that are not part of the cluster.
     foreign = [text for name, text in unregistered.items() if name not in in_service]
     findings = [noted("gpus", text) for text in foreign[:_NAMED_GPUS]]
+    findings += [bad("energy", text, _STATE_POWER) for text in answer.get("unmetered", ())]
     if waiting := len(unregistered) - len(foreign):
         findings.append(await _waiting_gpus(config, platform, waiting))
     # An agent does not report GPUs that were gone before it started, so compare the counts.

@@ -66,17 +66,22 @@ class UnknownGpuName(NotFound):
 
 
 class PostedGpu(NamedTuple):
-    """A GPU's cluster and power. Without `idle_watts`, its power is never estimated."""
+    """A GPU's cluster and power. `idle_watts` is 0 if it is unknown.
+
+    A reading without `watts` is billed at the idle power. With `estimates_power`, its busy time is
+    billed at `peak_watts`.
+    """
 
     cluster_id: int
-    idle_watts: int | None
+    idle_watts: int
     peak_watts: int
+    estimates_power: bool = False
 
 
 @dataclass(frozen=True)
 class PostedMeans(Means):
     is_estimated: bool = False
-    """Whether `watts` was estimated from the utilisation."""
+    """Whether the reading had no `watts`."""
 
 
 class Recorded(Model):
@@ -269,12 +274,13 @@ def _reading(name: str, entry: Mapping[str, Any], gpu: PostedGpu) -> PostedMeans
             f" period, and a GPU cannot be busy while it is down"
         )
         raise InvalidInput(message, value=given, limit=entry["uptime"])
-    if "watts" not in entry and gpu.idle_watts is not None:
-        watts = gpu.idle_watts * (uptime - utilisation) + gpu.peak_watts * utilisation
+    if "watts" not in entry:
+        busy_watts = gpu.peak_watts if gpu.estimates_power else gpu.idle_watts
+        watts = gpu.idle_watts * (uptime - utilisation) + busy_watts * utilisation
         return PostedMeans(uptime, utilisation, watts, is_estimated=True)
     # A spike or a low rating must not take a GPU down. Reporters cap each hour at the rating.
     limit = max(gpu.peak_watts * 5 // 4, _MIN_WATTS_LIMIT)
-    watts = _number(f"watts of {name}", entry.get("watts"), limit, "for one GPU")
+    watts = _number(f"watts of {name}", entry["watts"], limit, "for one GPU")
     means = PostedMeans(uptime, utilisation, watts)
     means.check_power(f"watts of {name}", gpu.idle_watts or _UNRATED_IDLE_WATTS)
     return means
