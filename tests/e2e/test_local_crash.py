@@ -18,9 +18,11 @@ import sys, httpx, rackstream
 
 platform = rackstream.local("rack", quiet=True)
 platform.create_cluster("Rack", "RACK", gpus=2, model="H100", holders={"TEST::1": 10}).send()
+dated = {}
 for uptime in (1, 0.5, 0.25):
-    post = {"cluster": 1, "uptime": uptime, "utilization": 0.1}
-    httpx.post(platform.urls["readings"], json=post, timeout=60).raise_for_status()
+    post = {"cluster": 1, "uptime": uptime, "utilization": 0.1} | dated
+    answer = httpx.post(platform.urls["readings"], json=post, timeout=60).raise_for_status()
+    dated = {"epoch": answer.json()["epoch"] + 1}
 platform.fund("TEST::3", 500)
 platform.as_account("TEST::3").pay("RACK", 123).send()
 print("done", flush=True)
@@ -35,8 +37,8 @@ def own_folder(tmp_path, monkeypatch):
     monkeypatch.setattr(host, "_start_process", start_host_normally)
 
 
-def post_hour(platform, uptime):
-    post = {"cluster": 1, "uptime": uptime, "utilization": 0.1}
+def post_hour(platform, uptime, **dated):
+    post = {"cluster": 1, "uptime": uptime, "utilization": 0.1} | dated
     httpx.post(platform.urls["readings"], json=post, timeout=60).raise_for_status()
 
 
@@ -61,6 +63,8 @@ def test_local__all_processes_killed__has_its_hours_and_payments_and_takes_the_n
         kill_everything(program)
 
     with rackstream.local("rack", quiet=True) as platform:
+        # The monitor may have missed the answer to its last post.
+        post_hour(platform, uptime=0.25, epoch=platform.uptime("RACK").hours[0].epoch)
         post_hour(platform, uptime=0.75)
         hours = platform.uptime("RACK").hours
         received_usd6, *_ = platform.contract("Waterfall").functions.state(1).call()

@@ -132,9 +132,9 @@ class ReadingVerbs:
     ) -> results.Uptime:
         """Read whether a cluster's GPUs are up, and their uptime and utilisation by the hour.
 
-        `days` replaces `hours`: `days=92` shows a quarter, with its means. `start` and `end` replace
-        both: they are dates or times in UTC, and choose the hours that begin from `start` until
-        before `end`. Their defaults are the cluster's first hour, and now.
+        `days` replaces `hours`: `days=92` shows a quarter, with its means.
+        `start` and `end` replace both. They are dates or times in UTC, and `end` is exclusive.
+        Their defaults are the cluster's first hour, and now.
         """
         count = optional(values.count, "hours", hours, (0, _ALL_HOURS))
         shown = income.HOURS_SHOWN if count is None else count

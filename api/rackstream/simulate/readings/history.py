@@ -68,12 +68,15 @@ class Histories:
         warnings = []
         if recorded:
             warnings.append(f"An earlier attempt had recorded {counted(recorded, 'hour')}.")
+            # That attempt may have stored samples, and then failed to move the clock past them.
+            await FastForward.start(platform, self.say, is_running=False)
+            gpus = await self.local_agent.gpus(platform)
         if left := posts[recorded:]:
             await _require_unchanged_specs(platform, agent, left, gpus)
             portion = Portion(body, recorded, recorded + 1)
             warnings += await self.local_agent.accept_row(platform, left[0], portion)
-        forward = await FastForward.start(platform, self.say, is_running=False)
         if len(left) > 1:
+            forward = await FastForward.start(platform, self.say, is_running=False)
             async with standing_in(platform, forward.reports.reporter, database_url) as stand_in:
                 recording = _Recording(
                     forward=forward,
