@@ -198,13 +198,18 @@ class SimulatedAgent:
         period: range,
         last_sequence: int,
         energy_source: EnergySource,
+        *,
+        is_gapless: bool = False,
     ) -> list[SignedBatch]:
-        """Sign samples in batches, of which the last one declares the period complete."""
+        """Sign samples in batches, of which the last one declares the period complete.
+
+        An hour begins with sequence numbers of its own, unless `is_gapless` is set.
+        """
         firsts = range(0, len(samples), _BATCH_SAMPLES)
         portions = [samples[first : first + _BATCH_SAMPLES] for first in firsts] or [[]]
         first_sequence = last_sequence + 1
         epoch, offset_ms = divmod(period.start, EPOCH_MS)
-        if not offset_ms and first_sequence < epoch * _SEQUENCES_AN_HOUR:
+        if not (offset_ms or is_gapless) and first_sequence < epoch * _SEQUENCES_AN_HOUR:
             first_sequence = epoch * _SEQUENCES_AN_HOUR
             # The empty first batch shows that the gap in the sequence lies before this hour.
             portions.insert(0, [])

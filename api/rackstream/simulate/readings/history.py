@@ -75,18 +75,8 @@ class Histories:
             await _require_unchanged_specs(platform, agent, left, gpus)
             portion = Portion(body, recorded, recorded + 1)
             warnings += await self.local_agent.accept_row(platform, left[0], portion)
-        if len(left) > 1:
-            forward = await FastForward.start(platform, self.say, is_running=False)
-            async with standing_in(platform, forward.reports.reporter, database_url) as stand_in:
-                recording = _Recording(
-                    forward=forward,
-                    stand_in=stand_in,
-                    gpus=[agent.gpus(number, Epoch(forward.epoch)) for number in _ids_of(gpus)],
-                    bookmarks=self.bookmarks,
-                    body=body,
-                )
-                await recording.run(left[1:], first_index=recorded + 1)
-            await forward.wait_until_indexed()
+            if later := left[1:]:
+                await self._record(platform, database_url, _ids_of(gpus), later, portion)
         end_ms = max([await agent.newest_declared_ms(number) for number in _ids_of(gpus)])
         return RecordedHistory(
             hours=len(posts),
@@ -94,6 +84,30 @@ class Histories:
             until=utc(end_ms // 1_000),
             warnings=warnings,
         )
+
+    async def _record(
+        self,
+        platform: Platform,
+        database_url: str,
+        cluster_ids: Sequence[ClusterId],
+        posts: Sequence[Post],
+        recorded: Portion,
+    ) -> None:
+        """Record the rows that follow the portion `recorded`."""
+        forward = await FastForward.start(platform, self.say, is_running=False)
+        agent = forward.agent
+        async with standing_in(platform, forward.reports.reporter, database_url) as stand_in:
+            recording = _Recording(
+                forward=forward,
+                stand_in=stand_in,
+                gpus=[agent.gpus(number, Epoch(forward.epoch)) for number in cluster_ids],
+                sequences={
+                    number: (await agent.progress(number)).sequence for number in cluster_ids
+                },
+                bookmarks=self.bookmarks,
+            )
+            await recording.run(posts, recorded)
+        await forward.wait_until_indexed()
 
     async def _require_possible(self, platform: Platform) -> str:
         """Return the database's URL. Raises Conflict."""
@@ -106,25 +120,26 @@ class Histories:
 
 @dataclass(frozen=True, kw_only=True)
 class _Recording:
-    """Records the rows of the request `body`. `gpus` has each cluster with simulated GPUs."""
+    """Records a history's rows in bulk. `gpus` has each cluster with simulated GPUs, and
+    `sequences` the number of its last batch."""
 
     forward: FastForward
     stand_in: StandIn
     gpus: Sequence[GpuSet]
+    sequences: dict[ClusterId, int]
     bookmarks: Bookmarks
-    body: bytes
 
-    async def run(self, posts: Sequence[Post], first_index: int) -> None:
+    async def run(self, posts: Sequence[Post], portion: Portion) -> None:
+        """`posts` are the rows after `portion`."""
         first = self.forward.epoch
         by_epoch = {post.epoch or epoch: post for epoch, post in enumerate(posts, first)}
         if min(by_epoch) < first:
             raise Unavailable("another program has moved the chain's clock during this request")
         hours = _GPU_HOURS_A_BLOCK // sum(map(len, self.gpus))
         hours = min(max(hours, 1), HOURS_A_BLOCK)
-        portion = Portion(self.body, first_index, first_index)
         for epochs in batched(map(Epoch, range(first, max(by_epoch) + 1)), hours, strict=False):
             day = {epoch: by_epoch[epoch] for epoch in epochs if epoch in by_epoch}
-            portion = Portion(self.body, portion.stop, portion.stop + len(day))
+            portion = Portion(portion.body, portion.stop, portion.stop + len(day))
             batches = [batch for epoch, post in day.items() for batch in self._sign(epoch, post)]
             if batches:
                 last = batches[-1].batch
@@ -143,9 +158,12 @@ class _Recording:
                     gpus.cluster_id,
                     cluster_samples(gpus, epoch, own),
                     range(*epoch_window_ms(epoch)),
-                    last_sequence=0,
+                    last_sequence=self.sequences[gpus.cluster_id],
                     energy_source=EnergySource.MODELLED if is_estimated else EnergySource.METERED,
+                    # A reporter shows an agent's progress only up to a gap that lies ahead.
+                    is_gapless=True,
                 )
+                self.sequences[gpus.cluster_id] = batches[-1].batch.sequence
         return batches
 
     async def _posting(self, epoch: Epoch) -> Step | None:
