@@ -115,3 +115,13 @@ def test_command__only_a_public_chain_id_is_set__does_not_search(url, monkeypatc
 
 def test_deploy__no_chain_chosen__leaves_the_running_chain_alone(url):
     assert "no chain is chosen" in run("platform deploy --discard-record --yes").stderr
+
+
+def test_local__bad_cluster_file__is_refused_before_anything_starts(tmp_path):
+    (tmp_path / "cluster.toml").write_text("symbol = 3")
+
+    result = run(f"local {tmp_path}/cluster.toml --folder {tmp_path}/chain")
+
+    assert result.exit_code
+    assert "symbol is 3" in result.stderr
+    assert not (tmp_path / "chain").exists()

@@ -252,7 +252,9 @@ class SimulatedAgent:
             first = max(first, epoch_at_ms(through_ms) + 1)
         if until - first <= MAX_REPORTED_HOURS:
             return
-        await move_clock(platform, now)
+        # The reporter's clock is the newest block.
+        if (await platform.client.block()).time < now:
+            await move_clock(platform, now)
         for cluster_id in cluster_ids:
             await self.wait_for(cluster_id, Epoch(first - 1))
         await report_downtime(platform, cluster_ids, until)

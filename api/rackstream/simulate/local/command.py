@@ -105,6 +105,8 @@ def cli(
     from rackstream.simulate.local.starting import local
 
     given = {name: value for name, value in cluster.items() if value is not None}
+    if "file" in given:
+        _check_file(given)
     click.echo("starting a chain and a reporter", err=True)
     platform = None
     try:
@@ -130,6 +132,23 @@ def cli(
         click.echo("stopped; all processes have ended")
     if platform is not None and has_failed_to_save(platform):
         raise click.ClickException(f"the last save failed, so {folder} has an earlier state")
+
+
+def _check_file(given: dict[str, Any]) -> None:
+    """Refuse a bad cluster file before anything starts. Raises InvalidInput."""
+    from rackstream.library.creation.draft import ClusterDraft
+
+    draft = ClusterDraft(
+        file=given["file"],
+        name=given.get("name"),
+        symbol=given.get("symbol"),
+        gpus=given.get("gpus"),
+        model=given.get("model"),
+        spec={},
+        holders={},
+        agent=None,
+    )
+    draft.read()
 
 
 def _open_cluster(platform: LocalPlatform, given: dict[str, Any]) -> int:

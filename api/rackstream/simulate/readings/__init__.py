@@ -1,1 +1,1 @@
-"""`POST /v1/readings`: the local oracle's endpoint for uptime and utilisation."""
+"""The local oracle's endpoints, `POST /v1/readings` and `/v1/history`, for uptime and utilisation."""
