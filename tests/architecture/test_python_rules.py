@@ -76,6 +76,7 @@ CONFIGURED = {
     "oracle/server/preflight",
     "oracle/server/reporter",
     "oracle/server/worker",
+    "simulate/readings/stand_in",
     "kit/service/preflight/chain",
     "kit/service/preflight/host",
     "kit/service/runtime",

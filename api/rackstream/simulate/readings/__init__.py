@@ -1,1 +1,1 @@
-"""The local oracle's endpoints, `POST /v1/readings` and `/v1/history`, for uptime and utilisation."""
+"""The local oracle's endpoints for readings: `POST /v1/readings` and `/v1/history`."""

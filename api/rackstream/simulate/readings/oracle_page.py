@@ -149,7 +149,13 @@ def create_app(
         """Takes a list with one row for each hour, up to a year and 16 MiB. A row is a reading or a
         list of readings. All rows are checked first. The first one becomes the chain's next hour,
         unless the rows have an `epoch`. After a failure, the same body continues the history."""
-        return await take(request, history_rows.MAX_BYTES, histories.accept)
+        try:
+            return await take(request, history_rows.MAX_BYTES, histories.accept)
+        except asyncio.CancelledError:
+            # A server that stops waits only a moment for its requests.
+            raise Unavailable(
+                "the local system is stopping. After its restart, send the same history again"
+            ) from None
 
     app = make_app(
         title="Rackstream oracle",
