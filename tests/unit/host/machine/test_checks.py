@@ -239,6 +239,16 @@ def test_agent__posts_have_stopped__leads_to_their_sender_and_not_to_agent_check
     assert "agent check" not in said
 
 
+def test_energy__readings_without_watts__fails_and_names_the_setting(file):
+    answer = {"isReady": True, "agent": file.gpus.gpus[0].agent, "gpus": 1, "failures": []}
+    answer |= {"missing": [], "unproven": [], "unmetered": ["1 GPU has no `watts`"]}
+    with Webhook(lambda: json.dumps(answer)) as agent:
+        findings = run_check(machine.check_machine, with_only_service(file, "agent", agent))
+
+    assert verdicts_by_subject(findings)["energy"] == Verdict.BAD
+    assert "estimatesPower" in "".join(map(str, findings))
+
+
 def test_gpus__another_has_taken_a_listed_ones_place__advise_its_replacement(file, monkeypatch):
     (gpu,) = file.gpus
     monkeypatch.setattr(type(gpu), "in_service", lambda *_: True)
