@@ -35,6 +35,10 @@ PATIENCE_SECONDS: Final = 30.0
 
 _OPEN_FILES: Final = 65_536
 
+_ACCEPTS_PER_PASS: Final = 32
+"""uvloop accepts one connection from each listening socket in a pass of its loop. The passes of a
+busy service are slow, so a burst would wait for seconds if the socket had no duplicates."""
+
 _IDLE_PART: Final = 5 / 6
 """An idle connection is closed after this fraction of the request timeout. Clients drop idle
 connections much sooner, so they rarely send a request just as the server closes one."""
@@ -291,8 +295,9 @@ def serve(
         _log.info("listening", host=host, port=port)
         background = asyncio.ensure_future(work() if work else asyncio.Future())
         background.add_done_callback(ended)
+        duplicates = [listener.dup() for _ in range(_ACCEPTS_PER_PASS - 1)]
         try:
-            await server.serve(sockets=[listener])
+            await server.serve(sockets=[listener, *duplicates])
         finally:
             await cancel(background)
 

@@ -71,6 +71,7 @@ class Accounts:
         self._payers: dict[Address, Payer] = {}
         self._channels: dict[tuple[Address, Address], Channel] = {}
         self._locks: WeakValueDictionary[Address, asyncio.Lock] = WeakValueDictionary()
+        self._opening: dict[tuple[Address, Address], asyncio.Task[Channel]] = {}
         self._reads = asyncio.Semaphore(_MAX_CONCURRENT_READS)
         # Limited separately, so that unknown payers do not delay known ones.
         self._new_payer_reads = asyncio.Semaphore(_MAX_CONCURRENT_NEW_PAYERS)
@@ -98,11 +99,18 @@ class Accounts:
             raise Busy(
                 "the request reached a gateway process that does not handle this payer; try again"
             )
-        async with self._lock_for(payer):
-            known = self._channels.get((payer, key))
-            if known is not None:
-                return known
-            return await self._open(payer, key)
+        # A burst shares one read. A mutex would let only one request go in each pass of the loop.
+        opening = self._opening.get((payer, key))
+        if opening is None:
+            opening = self._opening[payer, key] = asyncio.create_task(self._open_once(payer, key))
+        return await asyncio.shield(opening)
+
+    async def _open_once(self, payer: Address, key: Address) -> Channel:
+        try:
+            async with self._lock_for(payer):
+                return self._channels.get((payer, key)) or await self._open(payer, key)
+        finally:
+            del self._opening[payer, key]
 
     async def read(self, payer: Address, key: Address) -> Channel:
         """Read a channel without caching its payer, for a status request."""
