@@ -65,17 +65,19 @@ def second_gateway(
     second_gateway.gateway.stop()
 
 
-def ask(customer: Customer, headers: dict[str, str]) -> httpx.Response:
+def ask(
+    customer: Customer, headers: dict[str, str], body: object = REQUEST_ABOVE_CREDIT
+) -> httpx.Response:
     return httpx.post(
         f"{customer.shop.gateway.url}/v1/completions",
-        json=REQUEST_ABOVE_CREDIT,
+        json=body,
         headers=headers,
         timeout=60,
     )
 
 
-def ask_by_api_key(customer: Customer) -> httpx.Response:
-    return ask(customer, {"authorization": f"Bearer {customer.api_key}"})
+def ask_by_api_key(customer: Customer, body: object = REQUEST_ABOVE_CREDIT) -> httpx.Response:
+    return ask(customer, {"authorization": f"Bearer {customer.api_key}"}, body)
 
 
 def paying_client(customer: Customer) -> httpx.Client:
@@ -145,6 +147,24 @@ def test_serve__above_credit_without_lock__is_locked_and_collected_after_withdra
         lambda: [payer.shop.collected(payer) for payer in (customer, at_second)] == charges,
         "collected",
     )
+
+
+def test_serve__a_busy_api_key__gets_its_next_lock_before_a_request_needs_it(
+    first_gateway, second_gateway
+):
+    """No request may wait for a lock but the first, because no other gets its confirmations."""
+    customer = first_gateway.customer(number=19, balance_usd6=USD).at(second_gateway)
+    whole_length = REQUEST_ABOVE_CREDIT | {"ignore_eos": True}
+    with ThreadPoolExecutor(1) as pool:
+        first = pool.submit(ask_by_api_key, customer, whole_length)
+        until(lambda: locked(customer) > 0, "the lock mined")
+        rpc(first_gateway.anvil.port, "anvil_mine", hex(CONFIRMATIONS))
+        assert first.result().status_code == 200
+    first_lock = locked(customer)
+
+    assert ask_by_api_key(customer, whole_length).status_code == 200
+
+    until(lambda: locked(customer) > first_lock, "the next lock mined")
 
 
 def test_serve__lock_needed_without_consent__is_rejected_with_offer(first_gateway):

@@ -112,8 +112,12 @@ async def test_channel__used_again__is_cached_until_an_event_concerns_it(
     assert payer.requested_usd6 == 2 * USD
 
 
-async def test_channel__concurrent_requests__share_one(cache):
-    first, *others = await asyncio.gather(*(cache.channel() for _ in range(20)))
+async def test_channel__concurrent_requests__share_one_and_continue_together(cache):
+    requests = [asyncio.create_task(cache.channel()) for _ in range(20)]
+    done, _ = await asyncio.wait(requests, return_when=asyncio.FIRST_COMPLETED)
+
+    first, *others = await asyncio.gather(*requests)
+    assert len(done) == len(requests)
     assert all(other is first for other in others)
     assert first.payer.channels == [first]
 

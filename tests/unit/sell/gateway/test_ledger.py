@@ -21,6 +21,7 @@ from rackstream.sell.gateway.vouchers.credit_queues import CreditQueues
 from rackstream.sell.gateway.vouchers.ledger import (
     EXPIRY_MARGIN_SECONDS,
     LOCK_SECONDS,
+    PACE_SECONDS,
     WITHDRAWAL_WINDOW_SECONDS,
     Channel,
     Hold,
@@ -397,6 +398,43 @@ def test_hold__lock_needed_with_low_balance__covers_at_most_the_balance():
     assert refusal.value.cover_usd6 == 120
     with pytest.raises(PaymentRefused, match=r"balance is \$0.000120: add money"):
         hold(channel, max_usd6=121)
+
+
+def test_hold__more_waiting_than_the_credit__one_lock_covers_them_but_not_other_keys_debts():
+    payer = Payer(PAYER, 5_000, credit_usd6=1_000, lock_above_usd6=LOCK_THRESHOLD)
+    channel_of(payer, OTHER).spent_usd6 = 70
+    channel = channel_of(payer, promised=200)
+    channel.waiting_usd6 = 9_000
+
+    with pytest.raises(LockNeeded) as refusal:
+        hold(channel, max_usd6=200)
+
+    assert refusal.value.cover_usd6 == 5_000 - 70
+
+
+def busy_channel(*, balance: int, locked: int) -> Channel:
+    """A channel that has spent 500 in the last seconds."""
+    channel = channel_of(payer_with_lock_threshold(balance), locked=locked, locked_until=LATER)
+    channel.spent_usd6 = 500
+    for usd6, at in ((100, NOW - 1), (150, NOW), (250, NOW)):
+        channel.note_charge(usd6, at)
+    return channel
+
+
+def test_lock_ahead__less_is_left_than_a_minute_took__covers_two_more_minutes():
+    channel = busy_channel(balance=10_000, locked=899)
+
+    assert channel.lock_ahead(NOW).cover_usd6 == 500 + 2 * 500
+    assert channel.lock_ahead(NOW + PACE_SECONDS) is None
+
+
+@pytest.mark.parametrize(
+    ("balance", "locked"),
+    [(10_000, 500 + 500 - LOCK_THRESHOLD), (LOCK_THRESHOLD - 1, 500)],
+    ids=["enough is left", "it would add too little"],
+)
+def test_lock_ahead__not_worth_a_transaction__is_none(balance, locked):
+    assert busy_channel(balance=balance, locked=locked).lock_ahead(NOW) is None
 
 
 def test_hold__session_expires_first__limits_the_lock():

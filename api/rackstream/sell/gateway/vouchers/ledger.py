@@ -14,12 +14,14 @@ A request is served if its maximum cost fits both the channel's room and the pay
 other requests or uncollected charges take that room, it waits: they never shorten its answer.
 
 A *lock* reserves part of the payer's balance on chain for one channel, and only that channel can
-spend it. A request needs a lock if it would raise `uncovered` above `lock_above`.
+spend it. A request needs a lock if it would raise `uncovered` above `lock_above`. Confirming one
+takes about half a minute, so a busy channel's lock is raised before that happens.
 
 A lock counts only while it has enough confirmations and does not expire soon. Otherwise its amount
 is treated as ordinary balance, because expiry or a reorganisation would return it to the balance.
 """
 
+from collections import deque
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
@@ -51,6 +53,10 @@ lock that expires within this time is ignored."""
 
 LOCK_SECONDS: Final = 6 * 3_600
 """A lock lasts this long, because each renewal costs a transaction. The contract allows a day."""
+
+PACE_SECONDS: Final = 60
+"""A channel's spending in this time predicts its spending in the next. It is about twice the time
+that a lock needs to be confirmed."""
 
 WITHDRAWAL_WINDOW_SECONDS: Final = DAY_SECONDS
 """A withdrawal request lapses this long after it is due, as in InferencePayments."""
@@ -153,6 +159,9 @@ class Channel:
     # Amounts of the vouchers that were used, remembered only above `used_above_usd6`.
     used: set[int] = field(default_factory=set, repr=False)
     used_above_usd6: int = 0
+    # The time and amount of its charges in the last PACE_SECONDS, one entry for each second.
+    _charges: deque[tuple[int, int]] = field(default_factory=deque, repr=False)
+    _recent_usd6: int = 0
 
     @property
     def is_account(self) -> bool:
@@ -301,18 +310,51 @@ class Channel:
                 raise _busy(max_usd6, ceiling_usd6 - self.spent_usd6 - self.held_usd6)
         return Hold(self, max_usd6, now, needs_voucher=needs_voucher)
 
+    def note_charge(self, usd6: int, now: int) -> None:
+        """Add a charge to the channel's pace."""
+        self._recent_usd6 = self.recent_usd6(now) + usd6
+        if self._charges and self._charges[-1][0] == now:
+            usd6 += self._charges.pop()[1]
+        self._charges.append((now, usd6))
+
+    def recent_usd6(self, now: int) -> int:
+        """Return the amount charged in the last PACE_SECONDS."""
+        while self._charges and self._charges[0][0] <= now - PACE_SECONDS:
+            self._recent_usd6 -= self._charges.popleft()[1]
+        return self._recent_usd6
+
     def require_covered(self, max_usd6: int, now: int) -> None:
         """Raise LockNeeded if spending `max_usd6` more would exceed the debt allowed without a
         lock."""
+        if max_usd6 > self._before_lock_usd6(now):
+            raise self._next_lock(max_usd6, now)
+
+    def lock_ahead(self, now: int) -> LockNeeded | None:
+        """Return the lock that the channel will need within PACE_SECONDS, if any. A lock that would
+        add less than the debt allowed without one is not worth a transaction yet."""
+        if self.recent_usd6(now) <= self._before_lock_usd6(now):
+            return None
+        lock = self._next_lock(0, now)
+        added_usd6 = lock.cover_usd6 - self.collected_usd6 - self.locked_usd6
+        return lock if added_usd6 >= self.payer.lock_above_usd6 else None
+
+    def _before_lock_usd6(self, now: int) -> int:
+        """Return how much more the channel can hold until it needs a higher lock."""
+        secured = self.collected_usd6 + self._counted_lock_usd6(now)
+        return secured + self.payer.lock_above_usd6 - self.spent_usd6 - self.held_usd6
+
+    def _next_lock(self, max_usd6: int, now: int) -> LockNeeded:
+        """Size a lock for a request that costs up to `max_usd6`, and for those that will follow."""
         total = self.spent_usd6 + self.held_usd6 + max_usd6
-        unsecured_limit = self.payer.lock_above_usd6
-        if total - self.collected_usd6 - self._counted_lock_usd6(now) <= unsecured_limit:
-            return
-        # Each lock costs a transaction, so it also covers the waiting requests, plus the amount
-        # that a channel may owe without a lock. Those that were sent back have raised the promise.
-        coming_usd6 = max(self.waiting_usd6 + unsecured_limit, self.promised_usd6 - total)
-        headroom = max(0, min(coming_usd6, self.room_usd6(now) - max_usd6))
-        cover_usd6 = max(total + headroom, self.collected_usd6 + self.locked_usd6)
+        # Each lock costs a transaction and a wait, so it also covers the waiting requests and the
+        # next ones. Those that were sent back have raised the promise.
+        next_usd6 = max(self.payer.lock_above_usd6, 2 * self.recent_usd6(now))
+        coming_usd6 = max(self.waiting_usd6 + next_usd6, self.promised_usd6 - total)
+        # Locked money is no debt, so the credit does not limit it.
+        lockable_usd6 = self._unlocked_balance_usd6(now) + self._counted_lock_usd6(now)
+        lockable_usd6 += self.collected_usd6
+        cover_usd6 = min(total + coming_usd6, self.limit_usd6, lockable_usd6)
+        cover_usd6 = max(cover_usd6, total, self.collected_usd6 + self.locked_usd6)
         # Rounded, so that concurrent requests name the same time.
         until = (now + LOCK_SECONDS) // LOCK_STEP_SECONDS * LOCK_STEP_SECONDS
         if not self.is_account:
@@ -323,13 +365,20 @@ class Channel:
             # The lock already expires with the key. Keep the cover below the key's limit, so that
             # the key does not look revoked.
             cover_usd6 = max(total, min(cover_usd6, self.limit_usd6 - 1))
-        raise LockNeeded(
+        return LockNeeded(
             max_usd6=max_usd6,
             min_usd6=total,
             cover_usd6=cover_usd6,
             until=until,
             cumulative_usd6=self.needed_usd6(max_usd6),
         )
+
+    def _unlocked_balance_usd6(self, now: int) -> int:
+        """Return the balance that a lock for this channel can take. An uncounted lock of its own is
+        reused, and the other channels' debts and requests come first."""
+        payer = self.payer
+        others_usd6 = payer.uncovered_usd6(now) - self.uncovered_usd6(now)
+        return payer.balance_usd6 + self.uncounted_usd6(now) - payer.leaving_usd6(now) - others_usd6
 
     def is_locked(self, cover_usd6: int, until: int) -> bool:
         """Whether collected plus locked funds reach `cover_usd6`, and the lock lasts to `until`."""

@@ -1,9 +1,9 @@
 """Locks parts of payers' balances for their channels, if the operator requires it.
 
-1. A customer sends a signed lock with a request, and the request waits. The lock is queued if it
-   passes a simulation. The queue keeps only the highest lock of each channel.
+1. A customer sends a signed lock with a request, and the request waits. It shares its channel's
+   queued lock if that is high enough. Otherwise its own lock is queued, and replaces that one.
 2. The gateway's account sends the queued locks to the contract, one at a time.
-3. Once a lock has enough confirmations, the waiting requests continue.
+3. A request continues as soon as the amount that it needs has enough confirmations.
 
 The queue is kept only in memory. Losing a lock in a restart costs nothing, because the customer
 sends it again. Transactions that were already sent are still mined.
@@ -46,32 +46,52 @@ class ChannelLocks:
 
     def __post_init__(self) -> None:
         self._queue: dict[tuple[Address, Address], tuple[Channel, Lock]] = {}
+        self._simulations: dict[tuple[Address, Address], asyncio.Event] = {}
         self._wake = asyncio.Event()
         self._changed = asyncio.Event()
 
-    async def obtain(self, channel: Channel, lock: Lock) -> None:
-        """Queue a lock transaction, and wait up to LOCK_SECONDS until it is confirmed.
+    async def obtain(self, channel: Channel, lock: Lock, min_usd6: int) -> None:
+        """Wait up to LOCK_SECONDS until a confirmed lock covers `min_usd6`. Queue `lock`, unless
+        the queued one will.
 
         Raises:
             PaymentRefused: The contract rejects it.
             Unavailable, ChainError: The node cannot be reached or fails.
         """
-        if channel.is_lock_confirmed(lock.cover_usd6, lock.until):
+        if channel.is_lock_confirmed(min_usd6, lock.until):
             return
-        channel_id = lock.payer, lock.key
-        if self._queued_usd6(channel_id) < lock.cover_usd6:
-            if not channel.is_locked(lock.cover_usd6, lock.until):
-                await self._require_lockable(lock)
-            # Another request may have queued one in the meantime.
-            if self._queued_usd6(channel_id) < lock.cover_usd6:
-                self._queue[channel_id] = channel, lock
-                self._wake.set()
+        await self._simulate_first(channel, lock)
+        if self._queued_usd6((lock.payer, lock.key)) < min_usd6:
+            self.queue(channel, lock)
         try:
             async with asyncio.timeout(LOCK_SECONDS):
-                while channel_id in self._queue:
+                while self.is_queued(channel) and not channel.is_lock_confirmed(
+                    min_usd6, lock.until
+                ):
                     await self._changed.wait()
         except TimeoutError:
             _log.warning("lock is not confirmed in time", payer=lock.payer, key=lock.key)
+
+    async def _simulate_first(self, channel: Channel, lock: Lock) -> None:
+        """Simulate a lock, unless its channel has one queued. So a burst asks the node once."""
+        channel_id = lock.payer, lock.key
+        while running := self._simulations.get(channel_id):
+            await running.wait()
+        if self.is_queued(channel) or channel.is_locked(lock.cover_usd6, lock.until):
+            return
+        self._simulations[channel_id] = asyncio.Event()
+        try:
+            await self._require_lockable(lock)
+        finally:
+            self._simulations.pop(channel_id).set()
+
+    def queue(self, channel: Channel, lock: Lock) -> None:
+        """Have a lock sent, without waiting for it."""
+        self._queue[lock.payer, lock.key] = channel, lock
+        self._wake.set()
+
+    def is_queued(self, channel: Channel) -> bool:
+        return (channel.payer.address, channel.key) in self._queue
 
     def queued_payers(self) -> set[Address]:
         return {payer for payer, _ in self._queue}
@@ -118,6 +138,9 @@ class ChannelLocks:
                 self._finish(lock)
             elif not channel.is_locked(lock.cover_usd6, lock.until):
                 await self._send(lock)
+            # An earlier, lower lock may be confirmed by now.
+            self._changed.set()
+            self._changed = asyncio.Event()
 
     async def _send(self, lock: Lock) -> None:
         """Send a lock, unless it was mined before or the contract now rejects it."""
@@ -135,18 +158,14 @@ class ChannelLocks:
         try:
             await self._require_lockable(lock)
         except PaymentRefused as refusal:
-            # The lock was valid when it was queued.
             _log.warning("lock rejected", payer=lock.payer, reason=refusal.message)
             self._finish(lock)
             return
         await self.sender.advance(Call(purpose, self.payments.address, data))
 
     def _finish(self, lock: Lock) -> None:
-        """Remove a lock from the queue and wake the requests that wait for it."""
+        """Remove a lock from the queue, unless a higher one has replaced it."""
         channel_id = lock.payer, lock.key
         _, queued = self._queue[channel_id]
         if queued == lock:
             del self._queue[channel_id]
-        changed = self._changed
-        self._changed = asyncio.Event()
-        changed.set()

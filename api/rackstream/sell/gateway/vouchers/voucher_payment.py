@@ -91,26 +91,38 @@ class VoucherPayment:
                     raise
                 await asyncio.sleep(POLL_SECONDS)
             else:
+                self._lock_ahead()
                 return
+
+    def _lock_ahead(self) -> None:
+        """Raise a busy API key's lock before a request has to wait for that. A client with vouchers
+        consents only when it is refused."""
+        if self._signer is None:
+            return
+        needed = self._channel.lock_ahead(self._receipt_writer.clock.now())
+        if needed is not None and not self._locks.is_queued(self._channel):
+            self._locks.queue(self._channel, self._consent(self._signer, needed))
+
+    def _consent(self, signer: Signer, needed: LockNeeded) -> Lock:
+        return Lock.signed(
+            domain=self._receipt_writer.payments_domain,
+            signer=signer,
+            payer=self.payer,
+            gateway=self._receipt_writer.gateway,
+            cover_usd6=needed.cover_usd6,
+            until=needed.until,
+        )
 
     async def _lock(self, needed: LockNeeded) -> bool:
         """Lock the payer's funds on chain. Returns False if the customer has not consented."""
-        lock = self._client_lock
-        receipt_writer = self._receipt_writer
-        if self._signer is not None:
-            lock = Lock.signed(
-                domain=receipt_writer.payments_domain,
-                signer=self._signer,
-                payer=self.payer,
-                gateway=receipt_writer.gateway,
-                cover_usd6=needed.cover_usd6,
-                until=needed.until,
-            )
+        lock = self._client_lock if self._signer is None else self._consent(self._signer, needed)
         if lock is None or not needed.is_met_by(lock.cover_usd6, lock.until):
             return False
+        # The requests that are already waiting take their part of the lock first.
+        min_usd6 = min(needed.min_usd6 + self._channel.waiting_usd6, lock.cover_usd6)
         self._channel.waiting_usd6 += needed.max_usd6
         try:
-            await self._locks.obtain(self._channel, lock)
+            await self._locks.obtain(self._channel, lock, min_usd6)
         finally:
             self._channel.waiting_usd6 -= needed.max_usd6
         return True
@@ -127,6 +139,7 @@ class VoucherPayment:
         assert self._work is not None
         channel = self._channel
         added = self._hold.charge(receipt.charge_usd6)
+        channel.note_charge(added, receipt.served_at)
         if receipt.charge_usd6 != self._hold.charged_usd6:
             receipt = replace(receipt, charge_usd6=self._hold.charged_usd6)
         self._receipt_id = receipt.id
