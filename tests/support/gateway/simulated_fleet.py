@@ -239,6 +239,8 @@ class _Response(AbstractContextManager["_Response"]):
     def close(self) -> None:
         pass
 
+    pause = close
+
     def __exit__(self, *_: object) -> None:
         pass
 

@@ -56,6 +56,7 @@ class Response:
         connection = None if has_length else response.connection
         self._ends_with = connection.protocol if connection else None
         """The connection whose end is the body's end, if the server states no length."""
+        self._paused: asyncio.Transport | None = None
 
     def header(self, name: bytes) -> bytes | None:
         return next((value for known, value in self.headers if known == name), None)
@@ -74,8 +75,22 @@ class Response:
             return False
         return self._session.closed or isinstance(self._ends_with.exception(), OSError)
 
+    def pause(self) -> None:
+        """Leave the body in the socket until the next `read`, which then takes it in one call."""
+        # There is no connection after the body's end: it may already serve another request.
+        connection = self._response.connection
+        self._paused = connection.transport if connection else None
+        if self._paused is not None:
+            self._paused.pause_reading()
+
+    def _resume(self) -> None:
+        if self._paused is not None and not self._paused.is_closing():
+            self._paused.resume_reading()
+        self._paused = None
+
     async def read(self) -> bytes:
         """Return the next part of the body, or no bytes at its end. Raises ConnectionError."""
+        self._resume()
         content = self._response.content
         try:
             part = await content.readany()
@@ -100,6 +115,7 @@ class Response:
 
     def close(self) -> None:
         """Close the connection if the server is still sending."""
+        self._resume()
         self._response.release()
 
     def __enter__(self) -> Self:

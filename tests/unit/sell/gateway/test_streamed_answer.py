@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator, Iterator
 from contextlib import nullcontext
 from dataclasses import dataclass, field
 from typing import Any, cast
+from unittest.mock import Mock
 
 import pytest
 
@@ -18,6 +19,7 @@ from rackstream.sell.gateway.billing.request_payment import RequestPayment
 from rackstream.sell.gateway.inference.metering import Meter
 from rackstream.sell.gateway.inference.request import Endpoint, InferenceRequest
 from rackstream.sell.gateway.inference.streamed_answer import StreamedAnswer
+from rackstream.sell.gateway.inference.ticks import MAX_TICK_SECONDS, Ticks
 from rackstream.sell.gateway.inference.upstream import Upstream, UpstreamAnswered, Upstreams
 from rackstream.sell.gateway.metrics import Metrics
 from tests.support.gateway.model_servers import DIALECTS, End, ModelServer, Refusal
@@ -53,6 +55,7 @@ class Customer:
     upstreams: Upstreams
     upstream: Upstream
     payment: Payment = field(default_factory=Payment)
+    ticks: Ticks = field(default_factory=Ticks)
 
     async def asks(self, cached_price: int | None = None, **fields: Any) -> StreamedAnswer:
         body = {"model": "m", "stream": True, "messages": [{"role": "user", "content": PROMPT}]}
@@ -72,7 +75,7 @@ class Customer:
         return StreamedAnswer(
             answer, meter, cast(RequestPayment, self.payment), receipt,
             request.answer_format(receipt.id, 0), Metrics(), SystemClock(),
-            cached_price=cached_price,
+            ticks=self.ticks, cached_price=cached_price,
         )  # fmt: skip
 
     async def reads(self, **fields: Any) -> list[Any]:
@@ -204,6 +207,41 @@ async def test_close__client_left_while_more_arrived__charges_what_was_sent(cust
 
     _, output_tokens = customer.charged
     assert output_tokens == sent.count(b'"a"') < 90
+
+
+async def test_pieces__a_tick_of_an_hour__sends_and_charges_the_first_token_at_once(customer):
+    customer.ticks = Mock(seconds=3_600)
+    customer.server.plays(text=("a",) * 90, pause_seconds=0.02)
+    answer = await customer.asks()
+    sent = b""
+    while b'"a"' not in sent:
+        sent += await anext(answer.pieces)
+    (stored, _), *later = customer.payment.receipts
+
+    await answer.close()
+
+    assert later == []
+    assert stored.output_tokens == customer.charged[1] == sent.count(b'"a"')
+
+
+@pytest.mark.parametrize(("end", "tokens"), [(End.DONE, 41), (End.CUT, 40)])
+async def test_pieces__under_load__stores_once_a_tick_and_loses_no_token(customer, end, tokens):
+    customer.ticks = Ticks(streams=1_000)
+    customer.server.plays(text=("a",) * 40, pause_seconds=0.001, end=end, events=41)
+    clock = asyncio.get_running_loop()
+    started = clock.time()
+
+    events = await customer.reads()
+
+    assert text_of(events) == "a" * 40
+    assert customer.charged[1] == tokens
+    ticks = (clock.time() - started) / MAX_TICK_SECONDS
+    assert len(customer.payment.receipts) <= ticks + 2
+
+
+def test_ticks__number_of_streams__sets_their_length():
+    lengths = [Ticks(streams).seconds for streams in (1, 8, 25, 1_000)]
+    assert lengths == [0, 0, 0.05, MAX_TICK_SECONDS]
 
 
 @pytest.mark.parametrize(

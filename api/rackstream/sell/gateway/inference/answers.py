@@ -91,7 +91,7 @@ def parse_answer(data: bytes) -> Mapping[str, Any]:
 def reported_usage(answer: Mapping[str, Any]) -> Usage | None:
     """The usage in an answer or event, if any. Raises UpstreamFault if it is malformed."""
     usage = answer.get("usage")
-    if not isinstance(usage, Mapping):
+    if not isinstance(usage, dict):
         return None
     prompt = usage.get("prompt_tokens")
     if prompt is None and "results" in answer:
@@ -106,7 +106,7 @@ def reported_usage(answer: Mapping[str, Any]) -> Usage | None:
             "in the model server's answer, the field `usage` has an invalid token count"
         )
     details = usage.get("prompt_tokens_details")
-    cached = details.get("cached_tokens") if isinstance(details, Mapping) else None
+    cached = details.get("cached_tokens") if isinstance(details, dict) else None
     if type(cached) is not int or cached < 0:
         cached = 0
     return Usage(prompt, completion, cached)
@@ -115,7 +115,7 @@ def reported_usage(answer: Mapping[str, Any]) -> Usage | None:
 def require_dimensions(answer: Mapping[str, Any], dimensions: object) -> None:
     """Raise Unsupported if embeddings are longer than requested: llama.cpp ignores `dimensions`."""
     for entry in answer.get("data") or ():
-        vector = entry.get("embedding") if isinstance(entry, Mapping) else None
+        vector = entry.get("embedding") if isinstance(entry, dict) else None
         if isinstance(vector, list | str) and type(dimensions) is int:
             # Base64 has 16 characters for three numbers.
             length = len(vector) if isinstance(vector, list) else len(vector) * 3 // 16
@@ -139,27 +139,29 @@ def output_texts(choice: Mapping[str, Any]) -> list[tuple[str, str]]:
     if isinstance(output, str):
         return [("text", output)]
     found: list[tuple[str, str]] = []
-    if isinstance(output, Mapping):
+    if isinstance(output, dict):
         for name, value in output.items():
-            # Most events have only a text.
             if not value or name not in _OUTPUTS:
                 continue
             if name == "reasoning" and output.get("reasoning_content"):
                 continue
-            found += [(name, text) for text in _texts(value)]
+            if isinstance(value, str):
+                found.append((name, value))
+            else:
+                found += [(name, text) for text in _texts(value)]
     return found
 
 
 def begun_calls(choice: Mapping[str, Any]) -> int:
     """Count the tool calls that begin in a choice. A call begins where its function is named."""
     output = choice.get("delta") or choice.get("message")
-    calls = output.get("tool_calls") if isinstance(output, Mapping) else None
+    calls = output.get("tool_calls") if isinstance(output, dict) else None
     if not isinstance(calls, list):
         return 0
     begun = 0
     for call in calls:
-        function = call.get("function") if isinstance(call, Mapping) else None
-        if isinstance(function, Mapping) and function.get("name"):
+        function = call.get("function") if isinstance(call, dict) else None
+        if isinstance(function, dict) and function.get("name"):
             begun += 1
     return begun
 
@@ -231,7 +233,7 @@ def event_error(event: Mapping[str, Any]) -> int | None:
     error = event.get("error")
     if not error:
         return None
-    fields = error if isinstance(error, Mapping) else event
+    fields = error if isinstance(error, dict) else event
     if "http_status_code" in fields:
         message = str(fields.get("message"))
         for text, real_status in _TGI_FAULTS.items():
@@ -248,12 +250,12 @@ def _message(shape: object) -> tuple[str | None, str | None]:
     Most servers put both inside `error`. TGI makes `error` the message itself. SGLang puts both at
     the top level. Servers built on FastAPI send `detail`: a text, or a list of invalid fields.
     """
-    if not isinstance(shape, Mapping):
+    if not isinstance(shape, dict):
         return None, None
     error = shape.get("error")
     if isinstance(error, str):
         return error, shape.get("error_type")
-    fields = error if isinstance(error, Mapping) else shape
+    fields = error if isinstance(error, dict) else shape
     message = fields.get("message", fields.get("detail"))
     kind = fields.get("type")
     if isinstance(message, list):
@@ -267,7 +269,7 @@ def _message(shape: object) -> tuple[str | None, str | None]:
 
 def _invalid_field(entry: object) -> str:
     """Format a FastAPI validation error, such as `{"loc": ["body", "stop"], "msg": "…"}`."""
-    if not isinstance(entry, Mapping) or "msg" not in entry:
+    if not isinstance(entry, dict) or "msg" not in entry:
         return str(entry)
     location = ".".join(map(str, entry.get("loc") or []))
     return f"{location}: {entry['msg']}"
@@ -277,7 +279,7 @@ def _texts(value: object) -> Iterator[str]:
     """Yield the text of all values in a nested JSON value, except the fields in `_LABELS`."""
     if isinstance(value, str):
         yield value
-    elif isinstance(value, Mapping):
+    elif isinstance(value, dict):
         for name, item in value.items():
             if name not in _LABELS:
                 yield from _texts(item)

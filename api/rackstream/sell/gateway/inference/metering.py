@@ -265,7 +265,7 @@ class Meter:
         choices = answer.get("choices")
         if not isinstance(choices, list):
             return found
-        shapes = [shape for shape in choices if isinstance(shape, Mapping)]
+        shapes = [shape for shape in choices if isinstance(shape, dict)]
         # When vLLM and SGLang shut down, they end answers this way, with status 200 and no error.
         if any(shape.get("finish_reason") == "abort" for shape in shapes):
             raise UpstreamUnavailable("the model's server aborted the answer")
@@ -318,6 +318,12 @@ class Meter:
             return False
         return all(choice.finish_reason for choice in self._choices.values())
 
+    @property
+    def is_chargeable(self) -> bool:
+        """Whether the answer has any output, or is complete. A request that fails before that costs
+        nothing, even if the server has read the prompt."""
+        return self.has_begun or self.is_complete
+
     def so_far(self) -> Usage:
         """Estimate the usage so far, for an interim receipt while the answer streams."""
         return self._usage(_Choice.so_far)
@@ -329,8 +335,7 @@ class Meter:
         return self._total
 
     def _usage(self, tokens_of: Callable[[_Choice], int]) -> Usage:
-        if not self.has_begun and not self.is_complete:
-            # A failed request costs nothing, even if the server has read the prompt.
+        if not self.is_chargeable:
             return Usage(0, 0)
         output = 0
         limit = 0

@@ -59,6 +59,7 @@ from rackstream.sell.gateway.inference.request_fields import CACHE_SALT
 from rackstream.sell.gateway.inference.router import Checksums, Router, checksums_of
 from rackstream.sell.gateway.inference.slots import Slots, usable
 from rackstream.sell.gateway.inference.streamed_answer import StreamedAnswer, charged
+from rackstream.sell.gateway.inference.ticks import Ticks
 from rackstream.sell.gateway.inference.upstream import (
     AnswerTooLarge,
     Upstream,
@@ -126,6 +127,7 @@ class PaidInference:
     default_max_tokens: int | None
     usual: UsualUsage = field(default_factory=UsualUsage)
     own_prompts: OwnPrompts = field(default_factory=OwnPrompts)
+    ticks: Ticks = field(default_factory=Ticks)
 
     def reads_images(self, model: str) -> bool:
         """Whether any of the model's servers takes images. Raises UnknownModel."""
@@ -393,6 +395,7 @@ class PaidInference:
             answer_format = request.answer_format(receipt.id, receipt.served_at)
             if request.is_stream:
                 await payment.begin(work)
+                self.ticks.streams += 1
                 return StreamedAnswer(
                     answer=answer,
                     meter=meter,
@@ -401,6 +404,7 @@ class PaidInference:
                     answer_format=answer_format,
                     metrics=self.metrics,
                     clock=self.clock,
+                    ticks=self.ticks,
                     cached_price=served.quote.cached_input,
                     count_input=partial(self.model_info.count_paid_input, served, request),
                     judge=partial(self._judge, served),
@@ -454,6 +458,7 @@ class PaidInference:
             served.upstream.clear(served.upstream_model)
         else:
             served.upstream.suspect(served.upstream_model)
+        self.ticks.streams -= 1
         served.upstream.streams -= 1
         self.slots.release(served.upstream)
 

@@ -1,8 +1,12 @@
 """Sends a streamed answer, and charges it while it is sent.
 
-Each piece's charge is stored before the piece is sent. Pieces that arrive during a database write
-share the next write. So the gateway can collect payment for all that it sent, even if the process
-is killed. An interrupted answer is charged up to where it stopped.
+1. Read the events that have arrived, meter them, and format them as one piece.
+2. Store the charge so far.
+3. Send the piece.
+4. Under load, wait for the next tick (`ticks`), unless the answer has no output yet.
+
+So the gateway can collect payment for all that it sent, even if the process is killed. An
+interrupted answer is charged up to where it stopped, and for at most one piece more.
 """
 
 import asyncio
@@ -10,7 +14,6 @@ import hashlib
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import suppress
 from dataclasses import replace
-from typing import Final
 
 from rackstream.base.clock import Clock
 from rackstream.domain.errors import RackstreamError, UpstreamUnavailable
@@ -20,11 +23,9 @@ from rackstream.sell.gateway.billing.request_payment import RequestPayment
 from rackstream.sell.gateway.inference.answer_format import AnswerFormat
 from rackstream.sell.gateway.inference.answers import Usage, parse_answer
 from rackstream.sell.gateway.inference.metering import Meter
-from rackstream.sell.gateway.inference.upstream import UpstreamResponse, require_no_error
+from rackstream.sell.gateway.inference.ticks import Ticks
+from rackstream.sell.gateway.inference.upstream import DONE, UpstreamResponse, require_no_error
 from rackstream.sell.gateway.metrics import Metrics
-
-# Buffer for a stream whose client reads more slowly than the server writes.
-_MAX_WAITING_BYTES: Final = 256 * 1024
 
 
 class StreamedAnswer:
@@ -46,11 +47,13 @@ class StreamedAnswer:
         metrics: Metrics,
         clock: Clock,
         *,
+        ticks: Ticks,
         cached_price: int | None = None,
         count_input: Callable[[], Awaitable[int | None]] | None = None,
         judge: Callable[[BaseException | None], None] = lambda _: None,
         free_slot: Callable[[], None] = lambda: None,
     ) -> None:
+        self._ticks = ticks
         self._cached_price = cached_price
         self._count_input = count_input
         self._judge = judge
@@ -63,11 +66,9 @@ class StreamedAnswer:
         self._metrics = metrics
         self._clock = clock
         self._hash = hashlib.sha256()
-        self._waiting: list[bytes] = []
-        self._waiting_bytes = 0
-        self._arrived = asyncio.Event()
-        self._taken = asyncio.Event()
         self._final_write: asyncio.Future[None] | None = None
+        self._is_over = False
+        self._error: RackstreamError | None = None
         self._is_whole = False
         self.receipt = receipt
         self.pieces = self._pieces()
@@ -78,84 +79,65 @@ class StreamedAnswer:
         self._hash.update(sent)
 
     async def _pieces(self) -> AsyncGenerator[bytes]:
-        reading = asyncio.create_task(self._read(), name="upstream stream")
-        try:
-            while True:
-                await self._arrived.wait()
-                self._arrived.clear()
-                is_over = reading.done()
-                piece, error = self._take()
-                if is_over or error is not None:
-                    # The client gets the error as the last event. Earlier output stays charged.
-                    if error is None:
-                        error = self._failure(reading)
-                    # Judged before the client hears of it, so that its retry goes elsewhere.
-                    self._judge(error)
-                    self._is_whole = error is None
-                    usage = self._meter.total()
-                    if error is None:
-                        piece += self._format.end(usage)
-                    else:
-                        piece += self._format.failure(error, usage)
-                    self._hash.update(piece)
-                    await self._end()
-                    yield piece
-                    return
-                if piece:
-                    self._hash.update(piece)
+        clock = asyncio.get_running_loop()
+        while True:
+            piece = await self._read_piece()
+            if self._is_over:
+                break
+            # Events before the first output cost nothing, and must not delay it.
+            is_chargeable = self._meter.is_chargeable
+            tick_seconds = self._ticks.seconds if is_chargeable else 0
+            next_at = clock.time() + tick_seconds
+            if tick_seconds:
+                self._answer.pause()
+            if piece:
+                self._hash.update(piece)
+                if is_chargeable:
                     await self._record(self._meter.so_far(), is_open=True)
-                    yield piece
-        finally:
-            reading.cancel()
+                yield piece
+            if tick_seconds:
+                await asyncio.sleep(next_at - clock.time())
+        # Judged before the client hears of it, so that its retry goes elsewhere.
+        self._judge(self._error)
+        self._is_whole = self._error is None
+        if self._error is None:
+            piece += self._format.end(self._meter.total())
+        else:
+            # The client gets the error as the last event. Earlier output stays charged.
+            piece += self._format.failure(self._error, self._meter.total())
+        self._hash.update(piece)
+        await self._end()
+        yield piece
 
-    def _take(self) -> tuple[bytes, BaseException | None]:
-        """Meter the events that have arrived, up to an error, and format them for the client.
-
-        Events are metered only just before sending, so that unsent output is never charged.
-        """
-        waiting = self._waiting
-        self._waiting = []
-        self._waiting_bytes = 0
-        self._taken.set()
-        piece = bytearray()
-        for data in waiting:
-            try:
-                piece += self._event(data)
-            except RackstreamError as error:
-                return bytes(piece), error
-        return bytes(piece), None
-
-    def _event(self, data: bytes) -> bytes:
-        event = parse_answer(data)
-        require_no_error(event, data)
-        self._meter.take_event(event)
-        return self._format.event(event, data)
-
-    def _failure(self, reading: asyncio.Task[bool]) -> BaseException | None:
-        """Return the error that cut the stream short, or None if the answer is complete. An answer
-        can be complete even if the server never sent the closing `[DONE]` event."""
-        error = reading.exception()
-        has_closing_event = error is None and reading.result()
-        if self._meter.is_complete or has_closing_event:
-            return None
-        return error or UpstreamUnavailable("the model's server ended the answer early")
-
-    async def _read(self) -> bool:
-        """Read events until the stream ends. Returns whether it ended with `[DONE]`."""
+    async def _read_piece(self) -> bytes:
+        """Wait for events, meter them up to the stream's end, and format them for the client."""
+        formatted = []
         try:
-            async for data in self._answer.events():
-                if data == b"[DONE]":
-                    return True
-                self._waiting.append(data)
-                self._waiting_bytes += len(data)
-                self._arrived.set()
-                while self._waiting_bytes > _MAX_WAITING_BYTES:
-                    self._taken.clear()
-                    await self._taken.wait()
-            return False
-        finally:
-            # The callback runs after this task is done, so `_pieces` sees it as done.
-            asyncio.get_running_loop().call_soon(self._arrived.set)
+            for data in await self._events():
+                if data == DONE:
+                    self._is_over = True
+                    break
+                event = parse_answer(data)
+                require_no_error(event, data)
+                self._meter.take_event(event)
+                formatted.append(self._format.event(event, data))
+        except RackstreamError as error:
+            self._is_over = True
+            self._error = error
+        return b"".join(formatted)
+
+    async def _events(self) -> list[bytes]:
+        """Wait for the server's next events. A complete answer needs no `[DONE]` from the server.
+        Raises UpstreamUnavailable or UpstreamFault if the stream of any other answer ends."""
+        try:
+            if events := await self._answer.events():
+                return events
+        except RackstreamError:
+            if not self._meter.is_complete:
+                raise
+        if not self._meter.is_complete:
+            raise UpstreamUnavailable("the model's server ended the answer early")
+        return [DONE]
 
     async def _record(self, usage: Usage, *, is_open: bool) -> None:
         if is_open:
@@ -184,7 +166,7 @@ class StreamedAnswer:
             await self.pieces.aclose()
             # Close the answer first, because the server may need the slot to count the prompt.
             self._answer.close()
-            if self._meter.has_begun:
+            if self._meter.is_chargeable:
                 try:
                     await self._complete_input()
                 finally:

@@ -37,7 +37,9 @@ _MAX_LINE_BYTES: Final = 1024 * 1024
 _MAX_REFUSAL_BYTES: Final = 64 * 1024
 _MAX_INFORMATION_BYTES: Final = 8 * 1024 * 1024
 
-_DONE: Final = b"[DONE]"
+DONE: Final = b"[DONE]"
+"""The data of a stream's last event. Not every server sends it."""
+
 _JSON: Final = b"application/json"
 
 # The server works, but has too many requests or is still loading the model.
@@ -246,7 +248,8 @@ class UpstreamResponse:
         self._upstream = upstream
         self._response = response
         self._patience_seconds: float | None = None
-        self._first_event: bytes | None = None
+        self._first_events: list[bytes] = []
+        self._partial_line = b""
         self.content_type = (response.header(b"content-type") or _JSON).decode("latin-1")
 
     def close(self) -> None:
@@ -270,50 +273,46 @@ class UpstreamResponse:
         Some servers send successful headers at once, and then refuse the request in the first
         event. Raises the errors of `Upstreams.post`, or UpstreamFault.
         """
-        self._next_events = self._read_events()
-        self._first_event = await anext(self._next_events, None)
-        if self._first_event is None:
+        self._first_events = await self._read_events()
+        if not self._first_events:
             raise _broken("stream", EOFError())
-        if self._first_event != _DONE:
-            require_no_error(parse_answer(self._first_event), self._first_event)
+        first = self._first_events[0]
+        if first != DONE:
+            require_no_error(parse_answer(first), first)
         self._patience_seconds = idle_seconds
 
-    async def events(self) -> AsyncIterator[bytes]:
-        """Yield the data of each server-sent event as it arrives. `[DONE]` is the last; not every
-        server sends it.
+    async def events(self) -> list[bytes]:
+        """Return the data of the server-sent events that have arrived since the last call. Waits
+        for at least one, and returns none at the stream's end.
 
         Raises UpstreamUnavailable if the stream breaks off or is silent for too long, or
         UpstreamFault.
         """
-        if self._first_event is not None:
-            yield self._first_event
-        clock = asyncio.get_running_loop()
-        async for data in self._next_events:
-            self._upstream.active_at = clock.time()
-            yield data
+        events = self._first_events or await self._read_events()
+        self._first_events = []
+        if events:
+            self._upstream.active_at = asyncio.get_running_loop().time()
+        return events
 
-    async def _read_events(self) -> AsyncIterator[bytes]:
-        rest = b""
-        try:
-            while True:
+    def pause(self) -> None:
+        """Do no work for arriving events until the next call of `events`."""
+        self._response.pause()
+
+    async def _read_events(self) -> list[bytes]:
+        while True:
+            try:
                 async with asyncio.timeout(self._patience_seconds):
                     part = await self._response.read()
-                if not part:
-                    return
-                *lines, rest = (rest + part).split(b"\n")
-                if len(rest) > _MAX_LINE_BYTES:
-                    raise UpstreamFault(
-                        f"an event of the model server's stream is larger than {_MAX_LINE_BYTES}"
-                        f" bytes"
-                    )
-                for line in lines:
-                    if line.startswith(b"data:"):
-                        data = line[5:].strip()
-                        yield data
-                        if data == _DONE:
-                            return
-        except (TimeoutError, ConnectionError) as error:
-            raise _broken("stream", error) from None
+            except (TimeoutError, ConnectionError) as error:
+                raise _broken("stream", error) from None
+            *lines, self._partial_line = (self._partial_line + part).split(b"\n")
+            if len(self._partial_line) > _MAX_LINE_BYTES:
+                raise UpstreamFault(
+                    f"an event of the model server's stream is larger than {_MAX_LINE_BYTES} bytes"
+                )
+            events = [line[5:].strip() for line in lines if line.startswith(b"data:")]
+            if events or not part:
+                return events
 
 
 class Upstreams:
