@@ -43,6 +43,7 @@ from rackstream.sell.gateway.billing.planned_gas import planned_day
 from rackstream.sell.gateway.billing.receipt_json import ExternalRefund, ReceiptProof
 from rackstream.sell.gateway.billing.recent_answers import RecentAnswers
 from rackstream.sell.gateway.billing.request_payment import ReceiptWriter
+from rackstream.sell.gateway.core_use import watch_core
 from rackstream.sell.gateway.group.membership import Membership
 from rackstream.sell.gateway.group.peers import Peers
 from rackstream.sell.gateway.group.reports import Reports
@@ -338,6 +339,7 @@ class Gateway:
             **self._leading_loops(),
             "sales": self._watch_sales,
             "lock": self._channel_locks.run,
+            "load": lambda: watch_core(self.metrics.busy.set),
         }
         if self._settings.refused_payers is not None:
             loops["refused"] = self.refused_payers.run

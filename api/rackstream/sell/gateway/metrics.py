@@ -45,6 +45,10 @@ class Metrics(SendingMetrics):
         self.waiting = self._gauge(
             "rackstream_gateway_waiting_requests", "Paid requests that wait for a server's slot."
         )
+        self.busy = self._gauge(
+            "rackstream_gateway_busy_ratio",
+            "The share of one core that this process used to serve, over the last minute.",
+        )
         self._servers = self._gauge(
             "rackstream_gateway_server_up", "1 if a model server answers.", "host"
         )

@@ -45,6 +45,7 @@ _STATE_POWER: Final = (
     " in [agent]. Then run `rackstream apply`, and restart `serve`"
 )
 _NAMED_GPUS: Final = 3
+_MAX_BUSY_RATIO: Final = 0.9
 
 _UNREGISTERED_UP_TO_0_12: Final = re.compile("GPU (.+) is not registered for this agent")
 """Agents of these package releases have no field for it."""
@@ -126,7 +127,8 @@ async def _service(
         findings += _rejections(answer)
     if name in config.public_urls:
         findings.append(await _public_url(config, http, name))
-    return [*findings, *models, *_prices(samples), *_sales(samples), *_refused_payers(samples)]
+    findings += [*models, *_speed(samples), *_prices(samples), *_sales(samples)]
+    return [*findings, *_refused_payers(samples)]
 
 
 async def _leaving(config: Config, platform: Platform) -> str | None:
@@ -277,6 +279,16 @@ def _models(samples: Sequence[Sample]) -> Iterator[Finding]:
                 yield good("models", f"{server} answers")
             else:
                 yield bad("models", f"{server} is down", REMEDIES["servers"])
+
+
+def _speed(samples: Sequence[Sample]) -> Iterator[Finding]:
+    for sample in samples:
+        if sample.name == "rackstream_gateway_busy_ratio" and sample.value >= _MAX_BUSY_RATIO:
+            yield noted(
+                "speed",
+                f"the gateway limits sales: it used {sample.value:.0%} of its core in the last"
+                ' minute. To use more cores, see "Several processes" in the gateway\'s guide',
+            )
 
 
 def _prices(samples: Sequence[Sample]) -> Iterator[Finding]:
