@@ -13,6 +13,7 @@ BREAKS = {
         r"ClusterShare: function fund\(uint256\)": "`fund(amount, days)`",
         r"Waterfall: function (release|instalments)\(": "`Waterfall.release`",
     },
+    "verbs": {r"rackstream model quote: --slots is 64 by default": "`model quote --slots`"},
 }
 """For each interface: patterns of what `broken` reports, with words of their upgrade steps."""
 

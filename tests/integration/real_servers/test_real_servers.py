@@ -15,8 +15,10 @@ from rackstream.chain.platform import Platform
 from rackstream.chain.record.directory import Directory
 from rackstream.domain.payments.prices import Price
 from rackstream.domain.payments.x402 import PaymentRequired
+from rackstream.domain.redaction import host_of
 from rackstream.domain.types import LOCAL_CHAIN_ID
 from rackstream.own.income.reader import newest_block
+from rackstream.sell.gateway.inference.upstream import DEFAULT_SLOTS
 from rackstream.sell.sales.reader import SalesReader
 from tests.integration.real_servers.conftest import CACHED_PRICE, OLLAMA_CONTEXT
 from tests.support.gateway.selling import FLOOR, until
@@ -64,9 +66,15 @@ def charged_tokens(sale, answer):
     return token_counts(parts[-1]["usage"])
 
 
+def slots_of(sale, name):
+    host = host_of(sale.servers[name].url)
+    return sale.shop.gateway.figure(f'server_slots{{host="{host}"}}')
+
+
 def test_models__discovered__have_kind_context_and_slots(sale):
+    until(lambda: all(slots_of(sale, name) != DEFAULT_SLOTS for name in sale.servers), "found")
     assert {
-        name: (model["kind"], model["contextLength"], sale.servers[name].slots)
+        name: (model["kind"], model["contextLength"], slots_of(sale, name))
         for name, model in sale.models().items()
     } == {
         "llama-smol": ("chat", 512, 2),

@@ -216,7 +216,7 @@ class GatewaySetup:
         upstream: Mapping[str, object] | None = None,
         upstreams: Sequence[str] = (),
         clusters: Sequence[ClusterId] = (CLUSTER,),
-        slots: int = 64,
+        slots: int | None = 64,
         has_model: bool = True,
         tokenizer: str | None = MODEL,
         royalty_bps: int | None = None,

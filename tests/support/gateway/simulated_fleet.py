@@ -93,9 +93,13 @@ class Server:
     `asked` has the customers' requests. `refusal` can answer one of them with a status and a text.
     `breaks` names one of ENDINGS. With `has_cache`, it counts real prompt tokens and cache hits.
     An answer runs to its limit, unless the last message is a number: then it has that many tokens.
+    `software` says how it shows its queue. The fleet file has its `slots` if `has_stated_slots`.
     """
 
     slots: int = 4
+    has_stated_slots: bool = True
+    software: Literal["vllm", "sglang"] = "vllm"
+    reported_slots: int | None = None
     cluster_id: ClusterId = FIRST
     quote: dict[str, Any] = field(default_factory=dict)
     cached_tokens: int = 0
@@ -111,6 +115,7 @@ class Server:
     condition: Condition = "working"
     changed_at: float = 0.0
     written_tokens: int = 0
+    requests: int = 0
     asked: list[dict[str, Any]] = field(default_factory=list)
     longest_fed_seconds: float = 0.0
     """The longest time from a failure to a customer's request."""
@@ -123,6 +128,11 @@ class Server:
         self.condition = condition
         self.changed_at = now()
 
+    def grow(self, *, by: int) -> None:
+        self.slots += by
+        for _ in range(by):
+            self._engine.release()
+
     async def wait(self, seconds: float, *, needs_engine: bool) -> None:
         halts = ("frozen", "engine frozen") if needs_engine else ("frozen",)
         while self.condition != "killed" and (seconds > 0 or self.condition in halts):
@@ -133,8 +143,32 @@ class Server:
             raise ServerDisconnected
 
     async def _write(self, tokens: int) -> None:
-        async with self._engine:
-            await self.wait(tokens, needs_engine=True)
+        self.requests += 1
+        try:
+            async with self._engine:
+                await self.wait(tokens, needs_engine=True)
+        finally:
+            self.requests -= 1
+
+    def _state(self, path: str) -> str | None:
+        """Answer a query about the server's counters, queue or capacity. SGLang has two ranks."""
+        running = min(self.requests, self.slots)
+        waiting = self.requests - running
+        if path == "/metrics" and self.has_counters:
+            return (
+                f'# Tokens\nvllm:generation_tokens_total{{engine="0"}} {self.written_tokens:e}\n'
+                f'vllm:num_requests_running{{engine="0"}} {running}.0\n'
+                f'vllm:num_requests_waiting{{engine="0"}} {waiting}.0\n'
+                f'vllm:num_requests_waiting_by_reason{{reason="capacity"}} {waiting}.0\n'
+            )
+        if path == "/v1/loads?include=core" and self.software == "sglang":
+            first = {"num_running_reqs": running // 2, "num_waiting_reqs": 0}
+            second = {"num_running_reqs": running - running // 2, "num_waiting_reqs": waiting}
+            return json.dumps({"loads": [first, second]})
+        if path == "/server_info" and self.reported_slots:
+            rank = {"effective_max_running_requests_per_dp": self.reported_slots // 2}
+            return json.dumps({"max_running_requests": None, "internal_states": [rank, rank]})
+        return None
 
     async def respond(self, path: str, question: dict[str, Any]) -> _Response:
         if "seed" in question and path != "/tokenize":
@@ -149,12 +183,12 @@ class Server:
         if path == "/v1/models":
             card = {
                 "id": self.model,
+                "owned_by": self.software,
                 "max_model_len": self.context_tokens if self.is_known else None,
             }
             return _Response(self, 200, [json.dumps({"data": [card]})])
-        if path == "/metrics" and self.has_counters:
-            counter = f'vllm:generation_tokens_total{{engine="0"}} {self.written_tokens:e}'
-            return _Response(self, 200, [f"# Tokens\n{counter}\n"])
+        if state := self._state(path):
+            return _Response(self, 200, [state])
         if path == "/tokenize" and self.has_tokenizer:
             return _Response(self, 200, [json.dumps({"count": _prompt_tokens(question)})])
         if path != Endpoint.CHAT or question["model"] != self.model:
@@ -288,7 +322,9 @@ class SimulatedGateway:
         models = [
             replace(
                 served_model("", server.cluster_id, **server.quote),
-                upstream=Upstream(f"http://s{number}", server.slots),
+                upstream=Upstream(
+                    f"http://s{number}", server.slots if server.has_stated_slots else None
+                ),
             )
             for number, server in enumerate(servers)
         ]

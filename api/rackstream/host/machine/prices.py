@@ -151,7 +151,7 @@ def _upstreams(
     upstreams: dict[str, dict[str, Any]] = {}
     stated_slots = {sale.url: sale.slots for sale in config.sales if sale.slots}
     for sale, server in servers:
-        slots = stated_slots.get(sale.url, server.slots)
+        slots = stated_slots.get(sale.url)
         entry = replace(server, cluster_id=cluster_id, slots=slots, gpus=sale.gpus).to_json()
         if sale.api_key_file:
             entry["apiKeyFile"] = str(sale.api_key_file)

@@ -18,7 +18,6 @@ from rackstream.domain.redaction import host_of
 from rackstream.domain.signing.codec import parse_uint
 from rackstream.domain.types import Address
 
-DEFAULT_SLOTS: Final = 64
 MAX_SLOTS: Final = 100_000
 
 DEFAULT_IMAGE_TOKENS: Final = 4_096
@@ -26,7 +25,7 @@ DEFAULT_IMAGE_TOKENS: Final = 4_096
 
 MAX_IMAGE_TOKENS: Final = 100_000
 
-_KEPT: Final = ("gpus", "apiKeyFile", "templateTokens", "images", "imageTokens")
+_KEPT: Final = ("slots", "gpus", "apiKeyFile", "templateTokens", "images", "imageTokens")
 
 
 def server_url(url: str) -> str:
@@ -36,8 +35,11 @@ def server_url(url: str) -> str:
     return root_url(url)
 
 
-def parse_slots(value: object) -> int:
-    """Parse the number of requests that a server serves at once. Raises InvalidInput."""
+def parse_slots(value: object) -> int | None:
+    """Parse the number of requests that a server serves at once; None leaves that to the server.
+    Raises InvalidInput."""
+    if value is None:
+        return None
     slots = parse_uint(value, "slots")
     if not 1 <= slots <= MAX_SLOTS:
         raise OutOfRange("slots", slots, 1, MAX_SLOTS)
@@ -67,22 +69,26 @@ class Server:
 
     `models` maps each public model name to the name that the server uses. `gpus` lists the UUIDs of
     the server's GPUs. `template_tokens` is the most tokens that the server adds to a prompt.
+    Without `slots`, the gateway finds the server's capacity.
     """
 
     cluster_id: int
     url: str
-    slots: int
+    slots: int | None
     models: Mapping[str, str]
     tokenizer: str | None
     gpus: tuple[str, ...] = ()
     template_tokens: int = 0
 
     def to_json(self) -> dict[str, Any]:
-        optional = {"gpus": list(self.gpus), "templateTokens": self.template_tokens}
+        optional = {
+            "slots": self.slots,
+            "gpus": list(self.gpus),
+            "templateTokens": self.template_tokens,
+        }
         return {
             "clusterId": self.cluster_id,
             "url": server_url(self.url),
-            "slots": self.slots,
             "models": dict(self.models),
             "tokenizer": self.tokenizer,
         } | {key: value for key, value in optional.items() if value}

@@ -5,10 +5,10 @@ OpenAI's protocol lists only the models' names. Each server reports the rest in 
 | server | context length | slots |
 |---|---|---|
 | vLLM, `ngram` | `/v1/models`: `max_model_len` | - |
-| SGLang | `/server_info`: `max_req_len` | `/server_info`: `max_running_requests` |
+| SGLang | `/server_info`: `max_req_len` | `/server_info`: `internal_states` |
 | TGI | `/info`: `max_total_tokens` | `/info`: `max_concurrent_requests` |
 | llama.cpp | `/props`: `n_ctx` | `/props`: `total_slots` |
-| Ollama | `/api/ps` while the model is loaded, else its `num_ctx` | - |
+| Ollama | `/api/ps` while the model is loaded, else its `num_ctx` | not reported; 1 by default |
 
 Ollama also reports a model's kind and system prompt. Ollama, llama.cpp and TGI report whether it
 reads images. One-token probe requests find what is not reported, and the size of the chat template.
@@ -30,7 +30,7 @@ import httpx
 from rackstream.base.http.limited import AsyncLimitedClient
 from rackstream.domain.errors import ConfigurationError, Malformed, UpstreamUnavailable, reason_of
 from rackstream.domain.redaction import host_of
-from rackstream.sell.fleet.fleet_file import DEFAULT_SLOTS, Server, server_url
+from rackstream.sell.fleet.fleet_file import Server, server_url
 
 Ask = Callable[[str, bytes | None], Awaitable[tuple[int, object]]]
 """A function that sends a GET request to a server's path, or POST if there is a body. It returns
@@ -58,10 +58,10 @@ _TOOL: Final = {"type": "function", "function": {"name": "f", "description": "",
 
 
 class Software(StrEnum):
-    """The server's software, which determines how its limits are read. SGLang and `ngram` count as
-    vLLM."""
+    """The server's software, which determines how its limits are read. `ngram` counts as vLLM."""
 
     VLLM = "vLLM"
+    SGLANG = "SGLang"
     TGI = "TGI"
     LLAMA_CPP = "llama.cpp"
     OLLAMA = "Ollama"
@@ -84,6 +84,7 @@ class Report:
 
     Attributes:
         context_tokens: The maximum number of tokens in a prompt and its answer together.
+        slots: The most requests that the server runs at once.
         trained_tokens: The longest context that an Ollama model can have. Used until it is loaded.
         preamble_bytes: The size of the system prompt and messages in Ollama's Modelfile.
     """
@@ -118,7 +119,6 @@ class ModelServer:
 
     url: str
     software: str
-    slots: int
     models: tuple[Model, ...]
     unsellable: tuple[str, ...] = ()
 
@@ -131,7 +131,7 @@ class ModelServer:
         return Server(
             cluster_id=cluster_id,
             url=self.url,
-            slots=self.slots,
+            slots=None,
             models={model.name: model.upstream_name for model in self.models},
             tokenizer="rackstream-ngram" if self.software == "ngram" else None,
             gpus=gpus,
@@ -204,10 +204,7 @@ async def _list_models(host: str, ask: Ask) -> tuple[list[str], str]:
 async def _discover(url: str, ask: Ask) -> ModelServer:
     host = host_of(url)
     names, owner = await _list_models(host, ask)
-    software = {"sglang": "SGLang", "rackstream": "ngram"}.get(owner)
-    slots = None
-    if software == "SGLang":
-        slots = number(await _content(ask, "/server_info"), "max_running_requests")
+    software = "ngram" if owner == "rackstream" else None
     models = dict[str, Model]()
     unsellable = []
     for name in names:
@@ -216,7 +213,6 @@ async def _discover(url: str, ask: Ask) -> ModelServer:
         context_tokens = None
         if report is not None:
             software = software or report.software.value
-            slots = slots or report.slots
             kind = report.kind
             context_tokens = report.context_tokens
         if kind is None:
@@ -237,13 +233,9 @@ async def _discover(url: str, ask: Ask) -> ModelServer:
         raise ConfigurationError(
             f"{host} has no model that the gateway can sell: {unsellable[0]} {NOT_FOR_SALE}"
         )
-    if not slots:
-        # Ollama does not report OLLAMA_NUM_PARALLEL, which is 1 by default.
-        slots = 1 if software == Software.OLLAMA else DEFAULT_SLOTS
     return ModelServer(
         url=url,
         software=software or "OpenAI-compatible server",
-        slots=slots,
         models=tuple(models.values()),
         unsellable=tuple(unsellable),
     )
@@ -280,8 +272,7 @@ async def read_report(ask: Ask, model: str) -> Report | None:
         if field(card, "owned_by") == "rackstream":
             return Report(Software.VLLM, tokens, kind=Kind.CHAT, reads_images=False)
         if field(card, "owned_by") == "sglang":
-            # SGLang lists the model's context, but accepts only what its GPUs' cache can hold.
-            tokens = number(await _content(ask, "/server_info"), "max_req_len") or tokens
+            return await _sglang_report(ask, tokens)
         return Report(Software.VLLM, tokens)
     info = await _content(ask, "/info")
     if tokens := number(info, "max_total_tokens"):
@@ -296,6 +287,16 @@ async def read_report(ask: Ask, model: str) -> Report | None:
             Software.LLAMA_CPP, tokens, number(props, "total_slots"), reads_images=has_vision
         )
     return await _ollama_report(ask, model)
+
+
+async def _sglang_report(ask: Ask, listed_tokens: int) -> Report:
+    info = await _content(ask, "/server_info")
+    # SGLang lists the model's context, but accepts only what its GPUs' cache can hold.
+    tokens = number(info, "max_req_len") or listed_tokens
+    # Each data-parallel rank has a state. `max_running_requests` is null by default.
+    ranks = entries(info, "internal_states")
+    slots = sum(number(rank, "effective_max_running_requests_per_dp") or 0 for rank in ranks)
+    return Report(Software.SGLANG, tokens, slots or number(info, "max_running_requests"))
 
 
 async def _ollama_report(ask: Ask, model: str) -> Report | None:
@@ -321,7 +322,8 @@ async def _ollama_report(ask: Ask, model: str) -> Report | None:
     return Report(
         software=Software.OLLAMA,
         context_tokens=tokens,
-        slots=None,
+        # Ollama does not report OLLAMA_NUM_PARALLEL, so this is its default.
+        slots=1,
         kind=kind,
         trained_tokens=trained,
         preamble_bytes=size,

@@ -375,6 +375,7 @@ class Gateway:
         with suppress(Unavailable):
             self.metrics.locked(*self.accounts.lock_totals(self.now()))
         self.metrics.servers(self._server_monitor.hosts())
+        self.metrics.slots((server.host, server.slots) for server in self.fleet.by_server)
         self.metrics.unhealthy_models(self._server_monitor.unhealthy_models())
         self.metrics.quotes(self.fleet.quote_days(self.now()))
         if self._settings.refused_payers is not None:

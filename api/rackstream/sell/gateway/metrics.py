@@ -52,6 +52,9 @@ class Metrics(SendingMetrics):
         self._servers = self._gauge(
             "rackstream_gateway_server_up", "1 if a model server answers.", "host"
         )
+        self._slots = self._gauge(
+            "rackstream_gateway_server_slots", "Requests that a model server gets at once.", "host"
+        )
         self._unhealthy = self._gauge(
             "rackstream_gateway_model_unhealthy",
             "1 for each model that is out of rotation on a server.",
@@ -144,6 +147,12 @@ class Metrics(SendingMetrics):
         self._servers.clear()
         for host, is_up in answers.items():
             self._servers.labels(host).set(is_up)
+
+    def slots(self, servers: Iterable[tuple[str, int]]) -> None:
+        """Set the slots of each host, from the host and the slots of each server."""
+        self._slots.clear()
+        for host, slots in servers:
+            self._slots.labels(host).inc(slots)
 
     def unhealthy_models(self, models: Iterable[tuple[str, str, str]]) -> None:
         self._unhealthy.clear()

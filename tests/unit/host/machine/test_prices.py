@@ -61,7 +61,6 @@ def test_apply__servers_are_down__known_ones_stay_and_get_the_changes(path, depl
         return ModelServer(
             url,
             software="vLLM",
-            slots=64,
             models=(
                 Model(
                     name="m",
@@ -101,16 +100,14 @@ def test_apply__servers_are_down__known_ones_stay_and_get_the_changes(path, depl
     edit(path, ', "whisper"]\nimages = true', "]")
     del before["images"]
 
-    # Only b runs: it joins with its own 64 slots, and a stays with the edited settings.
+    # Only b runs: it joins without slots, and a stays with the edited settings.
     running = {"http://b"}
     edit(path, "slots = 1024\nimageTokens = 8192", "slots = 512")
     edit(path, 'cachedInput = "$0.50"', "cachedInput = 0")
     assert "It stays in the fleet" in run("apply --yes").output
     fleet = json.loads(written.fleet.read_text())
-    assert fleet["upstreams"] == [
-        before | {"slots": 512},
-        before | {"url": "http://b", "slots": 64},
-    ]
+    del before["slots"]
+    assert fleet["upstreams"] == [before | {"slots": 512}, before | {"url": "http://b"}]
     assert [quote["cachedInput"] for quote in fleet["quotes"]] == [0]
 
 
@@ -127,7 +124,7 @@ def test_apply__replace_gpu__updates_the_fleet_file_and_warns_of_an_unknown_gpu(
     monkeypatch.setattr(
         prices,
         "discover",
-        lambda url, _: ModelServer(url, software="vLLM", slots=64, models=(model,), unsellable=()),
+        lambda url, _: ModelServer(url, software="vLLM", models=(model,), unsellable=()),
     )
     add_sell_section(path, host="a", extra_lines='gpus = ["GPU-a", "GPU-gone"]')
     deployer.transfer(ensure_key(path.with_name("keys"), "owner"), 10**19)

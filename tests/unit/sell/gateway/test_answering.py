@@ -165,7 +165,7 @@ async def stream_after_keep_alives(monkeypatch, outcome, *, leaves=False):
 async def test_answer__stream_waits__keep_alive_comments_are_in_the_receipts_hash(monkeypatch):
     upstreams = Upstreams(connect_seconds=60, first_byte_seconds=60, idle_seconds=60)
     with ModelServer(Vllm()) as server:
-        customer = Customer(server, upstreams, Upstream(server.url, slots=1))
+        customer = Customer(server, upstreams, Upstream(server.url, stated_slots=1))
         body = await stream_after_keep_alives(monkeypatch, customer.asks)
         await upstreams.close()
     assert body.endswith(b"data: [DONE]\n\n")

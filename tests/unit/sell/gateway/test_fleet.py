@@ -42,7 +42,7 @@ def served_model(
 ) -> ServedModel:
     quote = replace(Quote(cluster_id, "m", floor, ceiling or floor, 0, 2**40 - 1), **terms)
     signed = SignedQuote(quote, OPERATOR.address, OPERATOR.sign(quote.message(DOMAIN).digest))
-    return ServedModel(signed, Upstream(f"http://{name}", slots=10), "own", None)
+    return ServedModel(signed, Upstream(f"http://{name}", stated_slots=10), "own", None)
 
 
 def fleet(*served_models: ServedModel) -> Fleet:
@@ -203,7 +203,7 @@ def test_choices__regions__never_leaves_them():
 def test_choices__thousand_servers__counts_the_load_once(monkeypatch):
     one = served_model("one")
     large = fleet(
-        *(replace(one, upstream=Upstream(f"http://s{n}", slots=10)) for n in range(1_000))
+        *(replace(one, upstream=Upstream(f"http://s{n}", stated_slots=10)) for n in range(1_000))
     )
     counted = []
     monkeypatch.setattr(large, "load_bps", lambda cluster_id: counted.append(cluster_id) or 0)

@@ -101,6 +101,43 @@ async def test_serve__llama_cpp__uses_its_cache_only_for_an_own_conversation(mon
     assert uses_cache == [False, False, True]
 
 
+@pytest.mark.parametrize(
+    ("software", "ignored"),
+    [("vllm", ["regex", "grammar"]), ("sglang", ["structured_outputs", "grammar"])],
+)
+@simulated
+async def test_prepared__constraints_of_other_software__are_named_as_ignored(software, ignored):
+    serving = (await SimulatedGateway.start(Server(software=software))).serving
+    constraints = {"structured_outputs": {"regex": "a"}, "regex": "a", "grammar": 'root ::= "a"'}
+    body = json.dumps({"model": "m", "prompt": "Hello"} | constraints).encode()
+    request = InferenceRequest.parse(Endpoint.COMPLETIONS, body)
+
+    request = await serving.prepared(request, serving.choices(request, ()))
+
+    assert request.ignored_fields == ignored
+
+
+@pytest.mark.parametrize(
+    ("software", "endpoint", "is_shared"),
+    [
+        ("vllm", Endpoint.EMBEDDINGS, False),
+        ("sglang", Endpoint.COMPLETIONS, False),
+        ("sglang", Endpoint.EMBEDDINGS, True),
+    ],
+)
+@simulated
+async def test_cache__salted_request__is_shared_where_the_salt_is_ignored(
+    software, endpoint, is_shared
+):
+    gateway = await SimulatedGateway.start(Server(software=software))
+    request = InferenceRequest.parse(endpoint, b'{"model": "m", "prompt": "a", "input": "a"}')
+    (served,) = gateway.fleet.models["m"]
+
+    cache = gateway.serving._cache(request, served, "salt")
+
+    assert (cache.own_tokens is not None) is is_shared
+
+
 def test_cache_salts__processes__agree_only_with_the_same_key():
     first, same, other = (CacheSalts(Signer(bytes([n]) * 32)).of("a", None) for n in (1, 1, 2))
     assert first == same != other

@@ -213,6 +213,13 @@ def test_parse__invalid_request__is_rejected(body):
             [],
             {"skip_special_tokens", "repeat_last_n"},
         ),
+        # No server reads these any more.
+        (
+            CHAT,
+            {"guided_json": {"type": "object"}, "guided_regex": "a"},
+            ["guided_json", "guided_regex"],
+            set(),
+        ),
         # llama.cpp allocates memory for `repeat_last_n` tokens, so a huge value is ignored.
         (CHAT, {"n_predict": 9, "repeat_last_n": 2**30}, ["n_predict", "repeat_last_n"], set()),
         (
@@ -259,7 +266,7 @@ def test_parse__invalid_reranking__names_the_field(fields):
 
 def test_parse__reranking_options__are_forwarded_and_the_instruction_is_billed_per_document():
     body = {"model": "m", "query": "q", "documents": ["a", "b", "c"]}
-    options = {"instruction": "x" * 100, "max_tokens_per_doc": 9, "return_documents": False}
+    options = {"instruction": "x" * 100, "max_tokens_per_doc": 9}
     plain = InferenceRequest.parse(Endpoint.RERANK, json.dumps(body).encode())
 
     request = InferenceRequest.parse(Endpoint.RERANK, json.dumps(body | options).encode())

@@ -20,7 +20,7 @@ async def fill_and_queue(slots, server, payers):
 async def test_release__burst_of_one_payer__payers_take_turns():
     """Requests 0 to 2 belong to payer "a", request 3 to "b", and request 4 to "c"."""
     slots = Slots(max_waiting=10, max_seconds=60)
-    server = Upstream("http://a", slots=1)
+    server = Upstream("http://a", stated_slots=1)
     tasks = await fill_and_queue(slots, server, payers=["a", "a", "a", "b", "c"])
     order = []
     waiting = set(tasks)
@@ -35,7 +35,7 @@ async def test_release__burst_of_one_payer__payers_take_turns():
 
 async def test_take__queue_full__the_busiest_payer_loses_its_newest_request():
     slots = Slots(max_waiting=3, max_seconds=60)
-    server = Upstream("http://a", slots=1)
+    server = Upstream("http://a", stated_slots=1)
     # The queue has no room for a4, and b1 pushes out a3.
     tasks = await fill_and_queue(slots, server, payers=["a", "a", "a", "a", "b"])
     assert slots.waiting == 3
@@ -50,7 +50,7 @@ async def test_take__queue_full__the_busiest_payer_loses_its_newest_request():
 
 async def test_take__customer_leaves_while_waiting__next_one_gets_the_slot():
     slots = Slots(max_waiting=10, max_seconds=60)
-    server = Upstream("http://a", slots=1)
+    server = Upstream("http://a", stated_slots=1)
     gone, following = await fill_and_queue(slots, server, payers=["a", "b"])
     gone.cancel()
     await asyncio.wait([gone])
@@ -63,7 +63,7 @@ async def test_take__customer_leaves_while_waiting__next_one_gets_the_slot():
 
 async def test_take__customer_leaves_as_the_slot_frees__next_one_gets_the_slot():
     slots = Slots(max_waiting=10, max_seconds=60)
-    server = Upstream("http://a", slots=1)
+    server = Upstream("http://a", stated_slots=1)
     gone, following = await fill_and_queue(slots, server, payers=["a", "b"])
     gone.cancel()
     slots.release(server)
@@ -75,8 +75,8 @@ async def test_take__customer_leaves_as_the_slot_frees__next_one_gets_the_slot()
 
 async def test_take__only_another_server_becomes_free__times_out():
     slots = Slots(max_waiting=10, max_seconds=0.001)
-    server = Upstream("http://a", slots=1)
-    other = Upstream("http://b", slots=1)
+    server = Upstream("http://a", stated_slots=1)
+    other = Upstream("http://b", stated_slots=1)
     (task,) = await fill_and_queue(slots, server, payers=["a"])
     slots.release(await slots.take([server, other], "b"))
     with pytest.raises(UpstreamUnavailable):
@@ -91,7 +91,7 @@ async def test_share__two_processes__each_may_use_the_free_slots_or_at_least_hal
     elsewhere, usable
 ):
     slots = Slots(max_waiting=10, max_seconds=60)
-    server = Upstream("http://a", slots=5)
+    server = Upstream("http://a", stated_slots=5)
     # At first the other process uses all five slots, so this one gets half, rounded up: three.
     slots.share(server, elsewhere=5, processes=2)
     tasks = await fill_and_queue(slots, server, payers=["a", "b", "c", "d", "e"])

@@ -25,7 +25,7 @@ async def serving(handler, first_byte_seconds=60):
     )
     async with TestServer(app) as server:
         try:
-            yield upstreams, Upstream(str(server.make_url("")).rstrip("/"), slots=1)
+            yield upstreams, Upstream(str(server.make_url("")).rstrip("/"), stated_slots=1)
             # A timed-out connection leaks if the server closes while still accepting it.
             for _ in range(10):
                 await asyncio.sleep(0)
@@ -89,7 +89,7 @@ async def test_post__first_byte_is_late_and_the_server_is_silent__fails():
 
 
 def test_failed__thousands_of_times__pauses_for_at_most_a_minute():
-    server = Upstream("http://server", slots=1)
+    server = Upstream("http://server", stated_slots=1)
     pauses = []
     for _ in range(2_000):
         now = server.unavailable_until
@@ -101,7 +101,7 @@ def test_failed__thousands_of_times__pauses_for_at_most_a_minute():
 
 
 def test_finished__answers_between_failures__forgive_only_a_long_run():
-    server = Upstream("http://server", slots=1)
+    server = Upstream("http://server", stated_slots=1)
     for failures in (1, 2):
         server.failed(server.unavailable_until)
         for _ in range(ANSWERS_TO_RECOVER - 1):

@@ -3,14 +3,15 @@
 The operator's file (`RACKSTREAM_GATEWAY_FLEET`) is JSON:
 
     {"quotes": [signed quote, …],                            `rackstream model quote` writes these
-     "upstreams": [{"clusterId": 1, "url": "http://…", "slots": 64, "gpus": ["GPU-5fd4…", …],
+     "upstreams": [{"clusterId": 1, "url": "http://…", "slots": 4, "gpus": ["GPU-5fd4…", …],
                     "models": {"llama-3-70b": "meta-llama/Meta-Llama-3-70B"},
                     "tokenizer": "rackstream-ngram", "templateTokens": 200,
                     "images": {"llama-3-70b": false}, "imageTokens": 8192,
                     "apiKeyFile": "/run/secrets/upstream"}],
      "statements": [signed statement about a model, …]}      `rackstream model sign-statement`
 
-`models` maps the name that customers use to the server's own name. `templateTokens` is the maximum
+`slots` overrides the server's capacity (`capacity_monitor`). `models` maps the name that customers
+use to the server's own name. `templateTokens` is the maximum
 number of tokens that the server adds to a prompt. `images` overrides which models read images,
 and `imageTokens` raises the allowance for each image.
 
@@ -201,7 +202,9 @@ class Fleet:
         for served in other._served():
             new = served.upstream
             server = known.get((served.cluster_id, new.url), new)
-            server.slots = new.slots
+            if server.stated_slots != new.stated_slots:
+                server.stated_slots = new.stated_slots
+                server.slots = new.slots
             server.headers = new.headers
             server.gpu_ids = new.gpu_ids
             server.is_leased = new.is_leased
@@ -442,7 +445,7 @@ def _served_models(entry: object, quotes: Sequence[SignedQuote]) -> list[ServedM
         raise InvalidInput(f"tokenizer {tokenizer!r} is unknown; use one of {sorted(TOKENIZERS)}")
     server = Upstream(
         url=server_url(url),
-        slots=slots,
+        stated_slots=slots,
         headers=_secret(fields.get("apiKeyFile")),
         gpu_ids=_gpu_ids(fields.get("gpus", [])),
     )

@@ -324,7 +324,7 @@ class ModelInfo:
         # Send the same body as for inference, so that the template adds the same tokens.
         chat = request.for_upstream(served.upstream_model, max_tokens=None, is_counted=True)
         text = None if is_chat else request.prompt.texts[0]
-        if software is Software.VLLM:
+        if software in (Software.VLLM, Software.SGLANG):
             question = chat if is_chat else to_json(model | {"prompt": text})
             return number(await self._post(served, "/tokenize", question), "count")
         if software is Software.TGI:

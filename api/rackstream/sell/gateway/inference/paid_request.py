@@ -54,8 +54,8 @@ from rackstream.sell.gateway.inference.max_price import within
 from rackstream.sell.gateway.inference.metering import Meter
 from rackstream.sell.gateway.inference.model_info import ModelInfo
 from rackstream.sell.gateway.inference.prompt_privacy import CacheSalts, OwnPrompts
-from rackstream.sell.gateway.inference.request import VLLM_RERANK_FIELDS, Endpoint, InferenceRequest
-from rackstream.sell.gateway.inference.request_fields import CACHE_SALT
+from rackstream.sell.gateway.inference.request import WITHOUT_OUTPUT, Endpoint, InferenceRequest
+from rackstream.sell.gateway.inference.request_fields import CACHE_SALT, unread_by
 from rackstream.sell.gateway.inference.router import Checksums, Router, checksums_of
 from rackstream.sell.gateway.inference.slots import Slots, usable
 from rackstream.sell.gateway.inference.streamed_answer import StreamedAnswer, charged
@@ -184,8 +184,8 @@ class PaidInference:
         """Add the facts that depend on a request's servers: its size, and the fields that they
         ignore. Raises UpstreamAnswered if a chat is too long for every server."""
         info = self.model_info
-        if request.endpoint is Endpoint.RERANK and info.runs(choices[0].served, Software.LLAMA_CPP):
-            ignored = filter(request.fields.get, VLLM_RERANK_FIELDS)
+        report = info.report(choices[0].served)
+        if report and (ignored := unread_by(request.fields, report.software)):
             request = replace(request, ignored_fields=[*request.ignored_fields, *ignored])
         return await with_counted_input(info, request, choices)
 
@@ -432,8 +432,12 @@ class PaidInference:
         return WholeAnswer(body, answer.content_type, receipt, meter.is_overclaimed())
 
     def _cache(self, request: InferenceRequest, served: ServedModel, salt: str) -> _Cache:
-        """Only vLLM and its like are known to keep payers' caches apart."""
-        if self.model_info.runs(served, Software.VLLM):
+        """Only vLLM and SGLang are known to keep payers' caches apart. SGLang ignores the salt of
+        embeddings and rankings."""
+        separating = [Software.VLLM]
+        if request.endpoint not in WITHOUT_OUTPUT:
+            separating.append(Software.SGLANG)
+        if self.model_info.runs(served, *separating):
             return _Cache(salt)
         prompt = checksums_of(request, salt)
         return _Cache(salt, prompt, self.own_prompts.cached_tokens(served.upstream, prompt))

@@ -79,8 +79,6 @@ class Endpoint(StrEnum):
 OTHER_RERANK_PATHS: Final = ("/rerank", "/v2/rerank")
 """vLLM serves these too, for the clients of Jina and Cohere."""
 
-VLLM_RERANK_FIELDS: Final = ("instruction", "max_tokens_per_doc", "return_documents")
-
 _PROMPTS: Final = {
     Endpoint.CHAT: "messages",
     Endpoint.COMPLETIONS: "prompt",
@@ -89,7 +87,9 @@ _PROMPTS: Final = {
 }
 
 _GENERATION: Final = FORWARDED | {"n", "best_of", "max_tokens", "max_completion_tokens"}
-_RERANKING: Final = frozenset({"query", "top_n", "truncate_prompt_tokens", *VLLM_RERANK_FIELDS})
+_RERANKING: Final = frozenset(
+    {"query", "top_n", "truncate_prompt_tokens", "instruction", "max_tokens_per_doc"}
+)
 _READ: Final = {
     endpoint: names | {"model", "stream", "stream_options", _PROMPTS[endpoint]}
     for endpoint, names in (

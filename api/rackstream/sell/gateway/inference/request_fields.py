@@ -9,6 +9,7 @@ from collections.abc import Container, Mapping
 from typing import Any, Final
 
 from rackstream.domain.errors import InvalidInput, Malformed
+from rackstream.sell.fleet.model_servers import Software
 
 CACHE_SALT: Final = "cache_salt"
 
@@ -27,10 +28,6 @@ MODEL_INPUT: Final = frozenset(
         "reasoning",
         "thinking",
         "structured_outputs",
-        "guided_json",
-        "guided_regex",
-        "guided_choice",
-        "guided_grammar",
         "json_schema",
         "grammar",
         "regex",
@@ -96,6 +93,17 @@ _IMPLIED: Final = {"store": False, "truncation": "disabled", "modalities": ["tex
 _EMBEDDING: Final = frozenset({"dimensions", "encoding_format"})
 
 FORWARDED: Final = MODEL_INPUT | _SAMPLING | _EMBEDDING | _WINDOWS
+
+_READ_ONLY_BY: Final = {
+    "structured_outputs": {Software.VLLM},
+    "regex": {Software.SGLANG},
+    "ebnf": {Software.SGLANG},
+    "grammar": {Software.LLAMA_CPP},
+    "json_schema": {Software.LLAMA_CPP, Software.SGLANG},
+    "instruction": {Software.VLLM},
+    "max_tokens_per_doc": {Software.VLLM},
+}
+"""Forwarded fields that change the answer's form, and that other servers ignore silently."""
 
 _UNPRICED: Final = frozenset(
     {
@@ -187,6 +195,15 @@ def unread(
             if not (is_idle or name in _UNPRICED or name == CACHE_SALT):
                 names.append(name)
     return names
+
+
+def unread_by(fields: Mapping[str, Any], software: Software) -> list[str]:
+    """Name the forwarded fields that ask for something, and that this software ignores."""
+    return [
+        name
+        for name, readers in _READ_ONLY_BY.items()
+        if fields.get(name) and software not in readers
+    ]
 
 
 def _fits(name: str, value: object) -> bool:

@@ -106,6 +106,12 @@ class Slots:
         server.ceded = min(elsewhere, server.slots * (processes - 1) // processes)
         self._hand_out(server)
 
+    def resize(self, server: Upstream, slots: int) -> None:
+        """Change a server's number of slots. Requests that it already has are not affected."""
+        server.slots = slots
+        server.ceded = min(server.ceded, slots - 1)
+        self._hand_out(server)
+
     def _hand_out(self, server: Upstream) -> None:
         """Give a server's free slots to the waiting requests."""
         while server.has_room:

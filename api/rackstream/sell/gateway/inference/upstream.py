@@ -32,6 +32,9 @@ from rackstream.sell.gateway.inference.answers import (
     suspected_error,
 )
 
+DEFAULT_SLOTS: Final = 64
+"""The slots of a server whose capacity is not known yet."""
+
 MAX_ANSWER_BYTES: Final = 32 * 1024 * 1024
 _MAX_LINE_BYTES: Final = 1024 * 1024
 _MAX_REFUSAL_BYTES: Final = 64 * 1024
@@ -124,7 +127,8 @@ class UpstreamRefused(UpstreamUnavailable):
 class Upstream:
     """One model server and its current state.
 
-    `slots` is how many requests the server can serve at once. `gpu_ids` is empty if its GPUs are
+    `slots` is how many requests the server gets at once: the operator's `stated_slots`, or else the
+    capacity that was found (`capacity_monitor`). `gpu_ids` is empty if its GPUs are
     unknown. `active_at` is when it last made progress, on the event loop's clock. `round_trip_ms`
     estimates the network latency: it is the fastest response time of a query without inference.
     `last_turn` orders the servers by when they last got a request. `streams` is the streamed part
@@ -136,9 +140,10 @@ class Upstream:
     """
 
     url: str
-    slots: int
+    stated_slots: int | None
     headers: Mapping[str, str] = field(default_factory=dict, repr=False)
     gpu_ids: frozenset[GpuId] = frozenset()
+    slots: int = field(init=False)
     is_leased: bool = False
     in_flight: int = 0
     streams: int = 0
@@ -156,6 +161,9 @@ class Upstream:
     suspects: dict[str, int] = field(default_factory=dict)
     unhealthy: dict[str, str] = field(default_factory=dict)
     _waits: dict[asyncio.Timeout, Callable[[], bool]] = field(default_factory=dict, repr=False)
+
+    def __post_init__(self) -> None:
+        self.slots = self.stated_slots or DEFAULT_SLOTS
 
     @property
     def host(self) -> str:

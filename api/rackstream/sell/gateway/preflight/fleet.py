@@ -234,13 +234,11 @@ async def _advice(ask: Ask, served: ServedModel) -> list[Finding]:
     model = served.upstream_model
     report = await read_report(ask, model)
     findings = []
-    if (
-        report
-        and report.software is Software.LLAMA_CPP
-        and report.slots not in (None, upstream.slots)
-    ):
-        text = f"{upstream.host} has {report.slots} slots, not {upstream.slots}"
-        findings.append(noted("slots", f"{text}: `rackstream model quote --slots {report.slots}`"))
+    if report and report.software is Software.LLAMA_CPP:
+        stated = upstream.stated_slots
+        if stated and report.slots and stated != report.slots:
+            text = f"{upstream.host} has {report.slots} slots, not {stated}"
+            findings.append(noted("slots", f"{text}: remove `slots` from its entry"))
     kind = (report.kind or await probe_kind(ask, model)) if report else Kind.CHAT
     if kind is None:
         findings.append(noted("model", f"{model} at {upstream.host} fails a test request"))

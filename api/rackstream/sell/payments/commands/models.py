@@ -5,7 +5,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 import click
-from click.core import ParameterSource
 
 from rackstream.domain.errors import InvalidInput
 from rackstream.domain.formatting import price, utc
@@ -193,9 +192,8 @@ async def payout(run: Run, name: str, owner: Address | None) -> None:
 @click.option(
     "--slots",
     type=click.IntRange(1, 100_000),
-    default=64,
-    show_default=True,
-    help="Requests that the server processes at once. A server in the file keeps its number.",
+    help="Limit the requests that the server gets at once. Default: its number in the file, or else"
+    " the capacity that the gateway finds.",
 )
 @click.option(
     "--tokenizer",
@@ -235,7 +233,7 @@ async def quote(
     until: int,
     upstream: str | None,
     upstream_model: str | None,
-    slots: int,
+    slots: int | None,
     tokenizer: str | None,
     template_tokens: int,
     uuids: str | None,
@@ -289,8 +287,6 @@ async def quote(
     if upstream is not None:
         if known := fleet_file.find_server(fleet, upstream):
             upstream_model = upstream_model or known.models.get(name)
-            if click.get_current_context().get_parameter_source("slots") is ParameterSource.DEFAULT:
-                slots = known.slots
         server = fleet_file.Server(
             cluster_id=cluster_id,
             url=upstream,

@@ -9,15 +9,12 @@ it has had requests but no progress for too long, and one of these holds:
 """
 
 import asyncio
-import re
-from contextlib import suppress
 from typing import Final
 
-from rackstream.domain.errors import UpstreamUnavailable
+from rackstream.sell.gateway.inference.monitors.server_metrics import read_metrics
 from rackstream.sell.gateway.inference.upstream import Upstream, Upstreams
 
 _MIN_TIMEOUTS: Final = 3
-_READ_SECONDS: Final = 2.0
 
 _LIVE_COUNTERS: Final = (
     b"vllm:generation_tokens_total",
@@ -28,9 +25,6 @@ _LIVE_COUNTERS: Final = (
 """These rise while an answer is written. The other counters may wait for its end."""
 
 _COUNTERS: Final = (*_LIVE_COUNTERS, b"vllm:prompt_tokens_total", b"sglang:generation_tokens_total")
-_SAMPLE: Final = re.compile(
-    rb"^(%b)(?:\{.*\})? +(\d+(?:\.\d+)?(?:e\+?\d+)?)" % b"|".join(_COUNTERS), re.MULTILINE
-)
 
 
 class Progress:
@@ -83,10 +77,6 @@ class Progress:
 
     async def _read_counters(self) -> float | None:
         """Add up the server's token counters; None if it shows none."""
-        samples = []
-        with suppress(UpstreamUnavailable, TimeoutError):
-            async with asyncio.timeout(_READ_SECONDS):
-                _, metrics = await self._upstreams.read(self._server, "/metrics")
-            samples = _SAMPLE.findall(metrics)
-        self.has_live_counters = any(name in _LIVE_COUNTERS for name, _ in samples)
-        return sum(float(value) for _, value in samples) if samples else None
+        counters = await read_metrics(self._upstreams, self._server, _COUNTERS)
+        self.has_live_counters = any(name in counters for name in _LIVE_COUNTERS)
+        return sum(counters.values()) if counters else None

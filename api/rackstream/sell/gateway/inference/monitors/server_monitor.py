@@ -27,6 +27,7 @@ from rackstream.sell.fleet.model_servers import Kind, Software, probe
 from rackstream.sell.gateway.billing.request_payment import MAX_ANSWER_SECONDS
 from rackstream.sell.gateway.inference.fleet import Fleet, ServedModel
 from rackstream.sell.gateway.inference.model_info import ModelInfo
+from rackstream.sell.gateway.inference.monitors.capacity_monitor import CapacityMonitor
 from rackstream.sell.gateway.inference.monitors.model_monitor import ModelMonitor
 from rackstream.sell.gateway.inference.monitors.progress import Progress
 from rackstream.sell.gateway.inference.slots import Slots
@@ -40,7 +41,7 @@ SILENT_SECONDS: Final = 10.0
 _FAILING_SECONDS: Final = 5.0
 """How long a server's checks must fail until it is down. One lost connection is no outage."""
 
-_SEPARATE_ENGINES: Final = (Software.VLLM, Software.TGI)
+_SEPARATE_ENGINES: Final = (Software.VLLM, Software.SGLANG, Software.TGI)
 
 
 @dataclass(slots=True)
@@ -57,7 +58,7 @@ class _Watch:
 
 @dataclass(kw_only=True, eq=False, repr=False)
 class ServerMonitor:
-    """While `run` is running, keeps the health of each server and its models up to date."""
+    """While `run` is running, keeps each server's health, capacity and models up to date."""
 
     fleet: Fleet
     upstreams: Upstreams
@@ -73,6 +74,9 @@ class ServerMonitor:
             model_info=self.model_info,
             probe_seconds=self.first_byte_seconds,
         )
+        capacities = CapacityMonitor(
+            fleet=self.fleet, upstreams=self.upstreams, slots=self.slots, model_info=self.model_info
+        )
         watched: set[Upstream] = set()
         async with asyncio.TaskGroup() as group:
             while True:
@@ -80,6 +84,7 @@ class ServerMonitor:
                     if server not in watched:
                         group.create_task(self._watch(served))
                         group.create_task(models.watch(server))
+                        group.create_task(capacities.watch(server))
                 watched = set(self.fleet.by_server)
                 await asyncio.sleep(CHECK_SECONDS / 2)
 
