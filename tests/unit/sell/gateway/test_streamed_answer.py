@@ -210,7 +210,7 @@ async def test_close__client_left_while_more_arrived__charges_what_was_sent(cust
 
 
 async def test_pieces__a_tick_of_an_hour__sends_and_charges_the_first_token_at_once(customer):
-    customer.ticks = Mock(seconds=3_600)
+    customer.ticks = Mock(seconds=3_600, wait=asyncio.Event().wait)
     customer.server.plays(text=("a",) * 90, pause_seconds=0.02)
     answer = await customer.asks()
     sent = b""
@@ -236,7 +236,8 @@ async def test_pieces__under_load__stores_once_a_tick_and_loses_no_token(custome
     assert text_of(events) == "a" * 40
     assert customer.charged[1] == tokens
     ticks = (clock.time() - started) / MAX_TICK_SECONDS
-    assert len(customer.payment.receipts) <= ticks + 2
+    # Besides the ticks: the first token, a begun tick, and the end.
+    assert len(customer.payment.receipts) <= ticks + 3
 
 
 def test_ticks__number_of_streams__sets_their_length():

@@ -79,24 +79,22 @@ class StreamedAnswer:
         self._hash.update(sent)
 
     async def _pieces(self) -> AsyncGenerator[bytes]:
-        clock = asyncio.get_running_loop()
         while True:
             piece = await self._read_piece()
             if self._is_over:
                 break
             # Events before the first output cost nothing, and must not delay it.
             is_chargeable = self._meter.is_chargeable
-            tick_seconds = self._ticks.seconds if is_chargeable else 0
-            next_at = clock.time() + tick_seconds
-            if tick_seconds:
+            is_ticked = is_chargeable and self._ticks.seconds > 0
+            if is_ticked:
                 self._answer.pause()
             if piece:
                 self._hash.update(piece)
                 if is_chargeable:
                     await self._record(self._meter.so_far(), is_open=True)
                 yield piece
-            if tick_seconds:
-                await asyncio.sleep(next_at - clock.time())
+            if is_ticked:
+                await self._ticks.wait()
         # Judged before the client hears of it, so that its retry goes elsewhere.
         self._judge(self._error)
         self._is_whole = self._error is None
