@@ -15,6 +15,7 @@ from rackstream.domain.payments.api_key import ApiKey
 from rackstream.domain.payments.x402 import PAYMENT_REQUIRED_HEADER, encode_header
 from rackstream.domain.signing.signatures import Signer
 from rackstream.domain.types import Address
+from rackstream.sell.gateway.billing.journal import Finish
 from rackstream.sell.gateway.billing.request_payment import ReceiptWriter
 from rackstream.sell.gateway.inference.request import Endpoint, InferenceRequest
 from rackstream.sell.gateway.payment_methods import PaymentMethods, PaymentNeeded, Terms
@@ -99,6 +100,7 @@ class SimulatedPayer:
     async def _channel(self, _: Address, key: Address) -> Channel:
         return next(channel for channel in self.account.channels if channel.key == key)
 
-    async def _write(self, entry: JournalEntry) -> None:
+    async def _write(self, entry: JournalEntry, finish: Finish | None) -> None:
+        entry = finish(entry) if finish else entry
         if not entry.receipt.is_open:
             self.receipts.append(entry.receipt)

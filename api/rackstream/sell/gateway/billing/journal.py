@@ -9,7 +9,7 @@ written until `on_failure` has reloaded the state from the database.
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from typing import Final
+from typing import Final, NamedTuple
 
 import structlog
 
@@ -30,7 +30,17 @@ _BUSY_ENTRIES: Final = 4
 _INTERVAL_SECONDS_AN_ENTRY: Final = 0.006
 _MAX_INTERVAL_SECONDS: Final = 0.04
 
-_Waiting = list[tuple[JournalEntry, "asyncio.Future[None]"]]
+type Finish = Callable[[JournalEntry], JournalEntry]
+"""Completes an entry just before its commit."""
+
+
+class _Write(NamedTuple):
+    entry: JournalEntry
+    finish: Finish | None
+    written: asyncio.Future[None]
+
+    def finished_entry(self) -> JournalEntry:
+        return self.entry if self.finish is None else self.finish(self.entry)
 
 
 class Journal:
@@ -39,8 +49,8 @@ class Journal:
     def __init__(self, store: JournalStore, on_failure: Callable[[], Awaitable[None]]) -> None:
         self._store = store
         self._on_failure = on_failure
-        self._waiting: _Waiting = []
-        self._writing: _Waiting = []
+        self._waiting: list[_Write] = []
+        self._writing: list[_Write] = []
         self._wake = asyncio.Event()
         # Receipts of answers in progress. Any other open receipt belongs to an interrupted answer.
         self._in_progress: set[bytes] = set()
@@ -51,18 +61,18 @@ class Journal:
         if self.failure is not None:
             raise self.failure
 
-    async def write(self, entry: JournalEntry) -> None:
+    async def write(self, entry: JournalEntry, finish: Finish | None = None) -> None:
         """Write `entry` durably. If this raises StoreUnavailable, the entry may still be stored."""
         self.require_working()
         if entry.receipt.is_open:
             self._in_progress.add(entry.receipt.id)
         written: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        self._waiting.append((entry, written))
+        self._waiting.append(_Write(entry, finish, written))
         self._wake.set()
         await written
 
     def unwritten_payers(self) -> set[Address]:
-        return {entry.receipt.payer for entry, _ in self._writing + self._waiting}
+        return {write.entry.receipt.payer for write in self._writing + self._waiting}
 
     def ended(self, receipt_id: bytes) -> None:
         """Mark an answer as no longer in progress."""
@@ -83,14 +93,14 @@ class Journal:
                 self._wake.clear()
             try:
                 async with asyncio.timeout(_TIMEOUT_SECONDS):
-                    await self._store.write([entry for entry, _ in batch])
+                    await self._store.write([write.finished_entry() for write in batch])
             except Exception as error:  # noqa: BLE001 - the requests must not wait for ever
                 self._fail(batch, error)
                 await self._recover()
                 continue
             finally:
                 self._writing = []
-            for _, written in batch:
+            for *_, written in batch:
                 if not written.done():
                     written.set_result(None)
             # After a full batch, more entries are probably waiting, so there is no pause.
@@ -98,14 +108,14 @@ class Journal:
             if should_pause and clock.time() < next_at:
                 await asyncio.sleep(next_at - clock.time())
 
-    def _fail(self, batch: _Waiting, error: Exception) -> None:
+    def _fail(self, batch: list[_Write], error: Exception) -> None:
         _log.error("charges cannot be written", exc_info=error)
         # Customers see this message, so the cause goes only to the log.
         self.failure = StoreUnavailable("the gateway cannot record charges; contact its operator")
         self._wake.clear()
         batch = batch + self._waiting
         self._waiting = []
-        for _, written in batch:
+        for *_, written in batch:
             if not written.done():
                 written.set_exception(self.failure)
 

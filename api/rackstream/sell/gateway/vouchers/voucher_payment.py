@@ -3,6 +3,7 @@
 import asyncio
 import secrets
 from dataclasses import replace
+from functools import partial
 from itertools import count
 
 from rackstream.base.store.journal import JournalEntry
@@ -143,20 +144,24 @@ class VoucherPayment:
         if receipt.charge_usd6 != self._hold.charged_usd6:
             receipt = replace(receipt, charge_usd6=self._hold.charged_usd6)
         self._receipt_id = receipt.id
-        if self._signer is not None:
-            self._sign_voucher(self._signer)
         stored = self._receipt_writer.signed(
             receipt, self._work, is_open=is_open, is_cut_off=is_cut_off
         )
         entry = JournalEntry(channel.promised_usd6, channel.signature, added, stored)
-        await self._receipt_writer.journal.write(entry)
+        finish = None
+        if self._signer is not None:
+            finish = partial(self._with_voucher, self._signer, channel.spent_usd6)
+        await self._receipt_writer.journal.write(entry, finish)
 
-    def _sign_voucher(self, signer: Signer) -> None:
-        """Sign a new voucher, unless an earlier voucher is high enough. The voucher covers all that
-        the channel has spent. It also covers the amounts reserved for requests that are still
-        running and that brought their own vouchers."""
+    def _with_voucher(self, signer: Signer, spent_usd6: int, entry: JournalEntry) -> JournalEntry:
+        """Sign a new voucher for an entry, unless an earlier one is high enough.
+
+        It covers all that the channel has spent by now, so a commit needs only one. That is at
+        least `spent_usd6`, the total with this entry, even if a later one has lowered it. It also
+        covers the amounts reserved for running requests that brought their own vouchers.
+        """
         channel = self._channel
-        needed = channel.spent_usd6 + channel.held_by_vouchers_usd6
+        needed = max(spent_usd6, channel.spent_usd6) + channel.held_by_vouchers_usd6
         if needed > channel.promised_usd6:
             receipt_writer = self._receipt_writer
             channel.add_voucher(
@@ -168,6 +173,9 @@ class VoucherPayment:
                     cumulative_usd6=needed,
                 )
             )
+        return JournalEntry(
+            channel.promised_usd6, channel.signature, entry.added_usd6, entry.receipt
+        )
 
     def release(self) -> None:
         if self._hold is not None:
