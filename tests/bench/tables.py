@@ -56,7 +56,7 @@ def aims(found: Iterable[Aim]) -> Table:
 
 def publish(name: str, table: Table, *found: Aim) -> None:
     """Print a table with its aims, and write both to `FOLDER`."""
-    both = table, aims(found)
+    both = (table, aims(found)) if found else (table,)
     Console(width=WIDTH).print("", *(table.rich() for table in both))
     FOLDER.mkdir(parents=True, exist_ok=True)
     (FOLDER / f"{name}.md").write_text("\n\n".join(table.markdown() for table in both) + "\n")

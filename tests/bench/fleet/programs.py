@@ -27,14 +27,14 @@ class SourceGateway(GatewayProcess):
 
 
 def server(port: int, folder: Path) -> Program:
-    return _program("stand-in", [sys.executable, stand_in.__file__, str(port)], port, folder)
+    return local_program("stand-in", [sys.executable, stand_in.__file__, str(port)], port, folder)
 
 
 def llama(port: int, slots: int, folder: Path) -> Program:
     installed = installed_servers()
     command = [str(installed / "llama/bin/llama-server"), "-m", str(installed / "smol.gguf")]
     options = f"--host 127.0.0.1 --port {port} -np {slots} -t 1 -c 2048 --no-webui --offline"
-    return _program("llama", command + options.split(), port, folder)
+    return local_program("llama", command + options.split(), port, folder)
 
 
 def vllm_router(port: int, servers: Sequence[str], folder: Path) -> Program:
@@ -50,10 +50,10 @@ def vllm_router(port: int, servers: Sequence[str], folder: Path) -> Program:
         "--worker-urls",
         *servers,
     ]
-    return _program("router", command, port, folder)
+    return local_program("router", command, port, folder)
 
 
-def _program(name: str, command: list[str], port: int, folder: Path) -> Program:
+def local_program(name: str, command: list[str], port: int, folder: Path) -> Program:
     return Program(
         name=name,
         command=command,
