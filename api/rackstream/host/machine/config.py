@@ -119,7 +119,7 @@ _DERIVED: Final = {
 @dataclass(frozen=True)
 class Sale:
     """A `[[sell]]` section, which offers one server's models. Prices are in 10⁻⁶ dollars per
-    million tokens. Without `slots` or `reads_images`, the server is asked."""
+    million tokens. Without `slots` or `reads_images`, the gateway asks the server."""
 
     url: str = field(repr=False)
     models: tuple[str, ...]

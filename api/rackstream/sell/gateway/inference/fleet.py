@@ -11,9 +11,9 @@ The operator's file (`RACKSTREAM_GATEWAY_FLEET`) is JSON:
      "statements": [signed statement about a model, …]}      `rackstream model sign-statement`
 
 `slots` overrides the server's capacity (`capacity_monitor`). `models` maps the name that customers
-use to the server's own name. `templateTokens` is the maximum
-number of tokens that the server adds to a prompt. `images` overrides which models read images,
-and `imageTokens` raises the allowance for each image.
+use to the server's own name. `templateTokens` is the maximum number of tokens that the server adds
+to a prompt. `images` overrides which models read images, and `imageTokens` raises the allowance for
+each image.
 
 A server gets no requests while one of its `gpus` is leased, or while it is not up
 (`server_monitor`), and none for an unhealthy model (`model_monitor`). Servers with a free slot come

@@ -128,9 +128,9 @@ class Upstream:
     """One model server and its current state.
 
     `slots` is how many requests the server gets at once: the operator's `stated_slots`, or else the
-    capacity that was found (`capacity_monitor`). `gpu_ids` is empty if its GPUs are
-    unknown. `active_at` is when it last made progress, on the event loop's clock. `round_trip_ms`
-    estimates the network latency: it is the fastest response time of a query without inference.
+    capacity that was found (`capacity_monitor`). `gpu_ids` is empty if its GPUs are unknown.
+    `active_at` is when it last made progress, on the event loop's clock. `round_trip_ms` estimates
+    the network latency: it is the fastest response time of a query without inference.
     `last_turn` orders the servers by when they last got a request. `streams` is the streamed part
     of `in_flight`, and `timeouts` counts the requests given up since its last progress.
     `finished_in_a_row` counts its answers since its last failure.
