@@ -76,13 +76,15 @@ def test_profile__of_the_release__leads_to_the_owners_shares(home, node):
     assert re.search(r"RACK1\W+1,200", run(home, "portfolio", "view"))
 
 
-def test_apply__on_the_released_folder__changes_nothing(home, node):
-    fleet = (home / "rack/var/fleet.json").read_text()
+def test_apply__on_the_released_folder__only_leaves_the_slots_to_the_gateway(home, node):
+    fleet = json.loads((home / "rack/var/fleet.json").read_text())
+    for server in fleet["upstreams"]:
+        server.pop("slots", None)
     height = node.rpc("eth_blockNumber")
     output = run(home, "apply", "--yes", "--file", str(home / "rack/rackstream.toml"))
     assert "Cluster 1 matches rackstream.toml" in output
     assert node.rpc("eth_blockNumber") == height
-    assert json.loads((home / "rack/var/fleet.json").read_text()) == json.loads(fleet)
+    assert json.loads((home / "rack/var/fleet.json").read_text()) == fleet
 
 
 def test_serve__on_the_released_folder_and_backup__sells_to_its_api_key(release, home, node):
