@@ -21,9 +21,9 @@ ORDER = {
     " assembly http preflight relay worker",
     "own": "platform instalments clusters shares income",
     "sell": "fleet gateway ngram prepayments payments sales leases power",
-    "sell/gateway": "errors billing metrics refused_payers inference vouchers x402 payment_methods"
-    " preflight body_budget rejections group gateway answering routes receipt_routes sales_routes"
-    " app __main__",
+    "sell/gateway": "core_use ticks errors billing metrics refused_payers inference vouchers x402"
+    " payment_methods preflight body_budget rejections group gateway answering routes"
+    " receipt_routes sales_routes app __main__",
     "finance": "offerings loans votes auctions",
     "invest": "notices duties trades outlooks history parties share_loans portfolios holders"
     " statement",

@@ -19,9 +19,9 @@ from rackstream.sell.gateway.billing.request_payment import RequestPayment
 from rackstream.sell.gateway.inference.metering import Meter
 from rackstream.sell.gateway.inference.request import Endpoint, InferenceRequest
 from rackstream.sell.gateway.inference.streamed_answer import StreamedAnswer
-from rackstream.sell.gateway.inference.ticks import MAX_TICK_SECONDS, Ticks
 from rackstream.sell.gateway.inference.upstream import Upstream, UpstreamAnswered, Upstreams
 from rackstream.sell.gateway.metrics import Metrics
+from rackstream.sell.gateway.ticks import MAX_TICK_SECONDS, Ticks
 from tests.support.gateway.model_servers import DIALECTS, End, ModelServer, Refusal
 
 PROMPT = "p" * 600

@@ -59,7 +59,6 @@ from rackstream.sell.gateway.inference.request_fields import CACHE_SALT, unread_
 from rackstream.sell.gateway.inference.router import Checksums, Router, checksums_of
 from rackstream.sell.gateway.inference.slots import Slots, usable
 from rackstream.sell.gateway.inference.streamed_answer import StreamedAnswer, charged
-from rackstream.sell.gateway.inference.ticks import Ticks
 from rackstream.sell.gateway.inference.upstream import (
     AnswerTooLarge,
     Upstream,
@@ -70,6 +69,7 @@ from rackstream.sell.gateway.inference.upstream import (
 )
 from rackstream.sell.gateway.inference.usual_usage import FIRST_ANSWER_TOKENS, UsualUsage
 from rackstream.sell.gateway.metrics import Metrics
+from rackstream.sell.gateway.ticks import Ticks
 
 _log = structlog.get_logger(__name__)
 

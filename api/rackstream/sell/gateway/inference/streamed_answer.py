@@ -23,9 +23,9 @@ from rackstream.sell.gateway.billing.request_payment import RequestPayment
 from rackstream.sell.gateway.inference.answer_format import AnswerFormat
 from rackstream.sell.gateway.inference.answers import Usage, parse_answer
 from rackstream.sell.gateway.inference.metering import Meter
-from rackstream.sell.gateway.inference.ticks import Ticks
 from rackstream.sell.gateway.inference.upstream import DONE, UpstreamResponse, require_no_error
 from rackstream.sell.gateway.metrics import Metrics
+from rackstream.sell.gateway.ticks import Ticks
 
 
 class StreamedAnswer:
