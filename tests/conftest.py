@@ -7,6 +7,7 @@ chain do not start one.
 
 import gc
 import os
+import shutil
 import tempfile
 from collections import defaultdict
 from collections.abc import Callable, Generator, Iterator
@@ -57,6 +58,11 @@ def pytest_configure() -> None:
 
 def pytest_unconfigure() -> None:
     _config_home.cleanup()
+
+
+def pytest_runtest_teardown() -> None:
+    """The next test has the same deployment, but its chain lacks this one's imports."""
+    shutil.rmtree(f"{_config_home.name}/rackstream/answers", ignore_errors=True)
 
 
 @pytest.hookimpl(wrapper=True)

@@ -13,7 +13,13 @@ BREAKS = {
         r"ClusterShare: function fund\(uint256\)": "`fund(amount, days)`",
         r"Waterfall: function (release|instalments)\(": "`Waterfall.release`",
     },
-    "verbs": {r"rackstream model quote: --slots is 64 by default": "`model quote --slots`"},
+    "verbs": {
+        r"rackstream model quote: --slots is 64 by default": "`model quote --slots`",
+        "rackstream income import: --top-up": "`income import --top-up`",
+    },
+    "json_keys": {
+        "rackstream income import --json: has (payouts|skipped|withdrawn)": "in an import's JSON"
+    },
 }
 """For each interface: patterns of what `broken` reports, with words of their upgrade steps."""
 

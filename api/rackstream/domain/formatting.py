@@ -94,6 +94,10 @@ def price(usd6: int) -> str:
     return text[:-4] + text[-4:].rstrip("0")
 
 
+def signed_price(usd6: int) -> str:
+    return f"-{price(-usd6)}" if usd6 < 0 else price(usd6)
+
+
 def fine_dollars(usd6: Fraction, decimals: int = 15) -> str:
     """Format a non-negative Fraction of 10⁻⁶ dollars as dollars, rounded down to `decimals`."""
     whole, part = divmod(usd6 * 10**decimals // UNIT, 10**decimals)

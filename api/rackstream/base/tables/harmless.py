@@ -71,11 +71,11 @@ _CODE: Final = re.compile(
     r"|(?=.*\d)(?=.*[a-f])[\da-f-]{8,}|[a-z]{2,4}[_-](?=.*[1-9])\d+"
 )
 _FIGURE: Final = re.compile(
-    r"(?i)(?=(\D*\d){2})(?=.*[1-9])([\d\s.,:/+()$%'TZ-]|[ap]m|utc|usd"
+    r"(?i)(?=(\D*\d){2}|.*[$%])(?=.*[1-9])([\d\s.,:/+()$%'TZ-]|[ap]m|utc|usd"
     r"|(jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)"
     r"(r?uary|ch|il|e|y|ust|t?ember|ober)?)+"
 )
-"""Matches a date or a number. Zero and single digits may be answers."""
+"""Matches a date or a number. Zero and bare single digits may be answers."""
 
 _DAY_OR_TIME: Final = re.compile(
     r"\d[-/.]\d\d?[-/.]\d|\d:\d\d|\b20\d\d\b|^\d{10}|\d-[A-Za-z]{3}-\d"

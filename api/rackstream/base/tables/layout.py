@@ -32,7 +32,6 @@ class Layout:
         columns: Maps a column key, such as `time`, to the column's name in the file.
         only: Pairs of a column and a value. A row needs one of the values of each such column.
         ignored: Columns, or pairs `COLUMN=VALUE`, that are no reason to stop (`unread.py`).
-        refunds: For a statement, maps an outgoing row to the line that it takes back.
         decimal_mark: "." or ",".
         checks_status: Whether a list's or a price file's unread columns are judged at all.
     """
@@ -42,7 +41,6 @@ class Layout:
     columns: Mapping[str, str] = field(default_factory=dict)
     only: tuple[tuple[str, str], ...] = ()
     ignored: tuple[str, ...] = ()
-    refunds: Mapping[str, str] = field(default_factory=dict)
     sheet: str | None = None
     dates: str | None = None
     decimal_mark: str | None = None
@@ -55,7 +53,6 @@ class Layout:
         settings: dict[str, str] = {}
         only = []
         ignored = []
-        refunds = []
         for setting in filter(str.strip, _NEXT_SETTING.split(text)):
             key, value = _pair(setting, option, "KEY=VALUE")
             key = key.casefold()
@@ -63,8 +60,6 @@ class Layout:
                 only.append(_pair(value, option, "only=COLUMN=VALUE", may_be_empty=True))
             elif key == "ignore":
                 ignored.append(value)
-            elif key == "refund":
-                refunds.append(_pair(value, option, "refund=ROW=REFERENCE"))
             elif key in settings:
                 raise TableRefused(f"{option} has {key} twice", value=key)
             elif value not in _CHOICES.get(key, (value,)):
@@ -86,7 +81,6 @@ class Layout:
             columns=settings,
             only=tuple(only),
             ignored=tuple(ignored),
-            refunds=dict(refunds),
             sheet=sheet,
             dates=dates,
             decimal_mark=mark,

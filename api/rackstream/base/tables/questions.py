@@ -30,15 +30,6 @@ class TableUnclear(TableRefused):
         self.questions = questions
 
 
-def joined(first: TableUnclear, second: TableUnclear) -> TableUnclear:
-    """Combine two doubts about one table, so that a script stops only once."""
-    return TableUnclear(
-        f"{first.doubt}\nAlso, {second.doubt}",
-        f"{first.remedy}\n{second.remedy}",
-        [*first.questions, *second.questions],
-    )
-
-
 class Answers:
     """Collects a person's answers. `layout` includes those given so far."""
 

@@ -18,6 +18,9 @@ _MIN_WAIT_SECONDS: Final = 600
 _MIN_REST_USD6: Final = 10**6
 """A dollar of each payment is never kept back, because its own transaction marks it as paid."""
 
+UNNAMED: Final = "unnamed prepayment"
+"""Starts the reference of a prepayment for which the payer gave none."""
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Prepayment:

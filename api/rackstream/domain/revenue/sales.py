@@ -13,6 +13,7 @@ from fractions import Fraction
 from math import ceil
 from typing import Final, NamedTuple
 
+from rackstream.domain.revenue.outside_income import row_of
 from rackstream.domain.revenue.revenue_audit import Payment, Source
 from rackstream.domain.types import Address
 
@@ -183,13 +184,14 @@ def _direct_payments(payments: Sequence[Payment]) -> list[Payment]:
     """Select the direct payments that are no rent, and join each line with its top-ups. The note
     of a top-up states the line's new totals."""
     single = []
-    lines: dict[bytes, Payment] = {}
+    lines: dict[tuple[bytes, range | None], Payment] = {}
     for paid in payments:
         if not paid.is_direct or _is_rent(paid):
             continue
         if paid.note and paid.line:
-            before = lines[paid.line].amount_usd6 if paid.line in lines else 0
-            lines[paid.line] = replace(paid, amount_usd6=before + paid.amount_usd6)
+            key = row_of(paid.line), paid.period
+            before = lines[key].amount_usd6 if key in lines else 0
+            lines[key] = replace(paid, amount_usd6=before + paid.amount_usd6)
         else:
             single.append(paid)
     return [*single, *lines.values()]

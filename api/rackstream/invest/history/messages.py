@@ -7,7 +7,7 @@ from rackstream.domain.formatting import cents, counted, dollars, yearly
 from rackstream.domain.revenue.track_record import Outage
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.domain.types import DAY_SECONDS, EPOCH_SECONDS
-from rackstream.invest.history.reader import Period
+from rackstream.invest.history.reader import History, Period
 from rackstream.own.income.status import describe_day, describe_hours
 from rackstream.sell.leases.reader.curtailments import Curtailment, find_cause
 
@@ -16,13 +16,19 @@ OUTAGES_SHOWN: Final = 3
 _TIMING: Final = "Income is shown when it was paid, and rent when it was earned."
 
 
-def describe_timing(*, is_rough: bool) -> str:
-    rough = " The rent is rough, because payments do not state their periods."
-    return _TIMING + rough if is_rough else _TIMING
+def describe_timing(history: History) -> str:
+    sentences = [_TIMING]
+    if history.is_rough:
+        sentences.append("The rent is rough, because payments do not state their periods.")
+    if any(month.credits_usd6 for month in history.months):
+        sentences.append("Credits are refunds to customers. Income is shown after their deduction.")
+    if history.open_credit_usd6:
+        sentences.append(f"{cents(history.open_credit_usd6)} will be deducted from later income.")
+    return " ".join(sentences)
 
 
 def columns_of(periods: Sequence[Period]) -> dict[str, list[str]]:
-    """Format the periods' figures by column. Lenders and debt appear only if there were any."""
+    """Format the periods' figures by column. Credits and debt appear only if there were any."""
     columns = {
         "Uptime": [_percent(period.gpu_time.availability_bps) for period in periods],
         "Utilisation": [_percent(period.gpu_time.utilisation_bps) for period in periods],
@@ -30,6 +36,7 @@ def columns_of(periods: Sequence[Period]) -> dict[str, list[str]]:
             "–" if period.rent_usd6 is None else cents(period.rent_usd6) for period in periods
         ],
         "Income": [dollars(period.income_usd6) for period in periods],
+        "Credits": [dollars(period.credits_usd6) for period in periods],
         "Costs": [dollars(period.costs_usd6) for period in periods],
         "Lenders": [dollars(period.lenders_usd6) for period in periods],
         "Reserve": [dollars(period.reserve_usd6) for period in periods],
@@ -39,6 +46,8 @@ def columns_of(periods: Sequence[Period]) -> dict[str, list[str]]:
     }
     if not any(period.debt_usd6 or period.lenders_usd6 for period in periods):
         del columns["Lenders"], columns["Debt"]
+    if not any(period.credits_usd6 for period in periods):
+        del columns["Credits"]
     return columns
 
 

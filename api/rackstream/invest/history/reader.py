@@ -45,6 +45,7 @@ class Period:
     gpu_time: GpuTime
     income_usd6: int
     earned_usd6: int
+    credits_usd6: int
     rent_usd6: int | None
     costs_usd6: int
     lenders_usd6: int
@@ -75,6 +76,7 @@ class History:
     defaults: Sequence[range] = ()
     rent_trend_bps: int | None = None
     is_rough: bool = False
+    open_credit_usd6: int = 0
     forecast: Delivery | None = None
 
 
@@ -163,6 +165,7 @@ class HistoryReader:
             defaults=list(books.defaults(min(registered.last_epoch * EPOCH_SECONDS or last, last))),
             rent_trend_bps=rent_trend_bps(ledger, starts),
             is_rough=ledger.is_rough,
+            open_credit_usd6=max(sum(paid.credit_usd6 for paid in lifetime.credits), 0),
             forecast=prospects.delivery,
         )
 
@@ -173,6 +176,9 @@ class _Past:
         self.books = books
         self.sale = sale
         self.income = income_by_origin(lifetime, ledger)
+        self.credits = Counter[int]()
+        for paid in lifetime.credits:
+            self.credits[paid.epoch] += max(paid.credit_usd6 - paid.amount_usd6, 0)
 
     def periods(self, bounds: Sequence[int]) -> Iterator[Period]:
         """Yield the periods between consecutive Unix times, which are on the hour."""
@@ -180,6 +186,7 @@ class _Past:
         ends = [min(bound - 1, self.books.now) for bound in bounds]
         received = {origin: _by_period(sums, epochs) for origin, sums in self.income.items()}
         last_epoch = self.books.cluster.registered.last_epoch or self.ledger.life.stop
+        credits = _by_period(self.credits, epochs)
         debts = self.books.debts_up(ends[1:])
         _earlier, *distributed = in_periods(self.books.distributions, ends)
         _earlier, *arrears = in_periods(self.sale.arrears, ends)
@@ -191,6 +198,7 @@ class _Past:
                 gpu_time=self.ledger.work.gpu_time(hours),
                 income_usd6=sum(origins_usd6.values()),
                 earned_usd6=self.ledger.earnings.usd6(overlap(hours, range(last_epoch + 1))),
+                credits_usd6=credits[index],
                 rent_usd6=self.ledger.rent_down_usd6(hours),
                 costs_usd6=sum_of(events, "operatorUsd6"),
                 lenders_usd6=sum_of(events, "tranchesUsd6"),

@@ -171,7 +171,7 @@ class Record:
 
     @property
     def timing(self) -> str:
-        return messages.describe_timing(is_rough=self.history.is_rough)
+        return messages.describe_timing(self.history)
 
     @property
     def outages(self) -> list[str]:

@@ -17,6 +17,10 @@ class _MeasuredFields(Row):
         description="Income earned in the month, regardless of when it was paid, in 10⁻⁶"
         " dollars. Excludes payments by related parties."
     )
+    credits_usd6: BigInteger = Field(
+        description="Refunds and credits to customers that were booked in the month, in 10⁻⁶"
+        " dollars. They lower the income that is imported with them, or later."
+    )
     costs_usd6: SignedInteger = Field(
         description="The income set aside for the operator to cover running costs, in 10⁻⁶ dollars."
     )
@@ -75,6 +79,9 @@ class HistoryFields(Model):
     cluster_id: int
     outages: list[ListedOutage] = Field(description="Periods with less than 50 % availability.")
     disruptions: list[ListedOutage] = Field(description="Periods with less than 90 % availability.")
+    open_credit_usd6: BigInteger = Field(
+        description="Credits that have yet to be deducted from imported income, in 10⁻⁶ dollars."
+    )
     rent_trend_bps: int | None = Field(
         description="The measured change of the rent per year, in basis points. Null until four"
         " whole months are measured."

@@ -28,7 +28,7 @@ def history_parts(history: History) -> list[Part]:
             table.add_row(*row)
         parts.append(table)
     parts += [
-        describe_timing(is_rough=history.is_rough),
+        describe_timing(history),
         *describe_outages(history.disruptions, history.curtailments),
     ]
     if history.rent_trend_bps is not None:

@@ -22,6 +22,7 @@ class ClusterTotals:
 
     Attributes:
         received_usd6: All that the waterfall received, including `from_sale_usd6`.
+        revenue_earned_usd6: The revenue for the time until then, whenever it was paid in.
         from_sale_usd6: The part of the GPUs' sale price that paid the operator's arrears.
         passed_on_usd6: The part of `holders_usd6` that the waterfall has put into the stream.
     """
@@ -29,6 +30,7 @@ class ClusterTotals:
     final_hours: int
     gpu_time: GpuTime
     received_usd6: int
+    revenue_earned_usd6: int
     from_sale_usd6: int
     costs_usd6: int
     lenders_usd6: int
@@ -109,6 +111,7 @@ class Figures:
     closing_total_units: int
     closing_units: int
     own_to_stream_usd6: int
+    revenue_earned_usd6: int
 
     @classmethod
     def between(cls, opening: Moment, closing: Moment) -> Self:
@@ -145,4 +148,5 @@ class Figures:
             closing_total_units=after.stream.supply,
             closing_units=closing.holder.units,
             own_to_stream_usd6=closing.own_to_stream_down_usd6,
+            revenue_earned_usd6=after.revenue_earned_usd6 - before.revenue_earned_usd6,
         )

@@ -7,20 +7,24 @@ from typing import Final
 
 from rackstream.base.concurrency import map_concurrently
 from rackstream.chain.contracts import totals
+from rackstream.chain.contracts.prepayments import read_prepaid
 from rackstream.chain.event_reader import EventReader
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
 from rackstream.domain.revenue.ledger.work import Work
-from rackstream.domain.types import EPOCH_SECONDS, ClusterId
+from rackstream.domain.revenue.outside_income import unpack_booking
+from rackstream.domain.types import EPOCH_SECONDS, Address, ClusterId
 from rackstream.invest.history.books import BooksReader
 from rackstream.invest.history.dated import Dated, in_periods, sum_of
 from rackstream.invest.portfolios.earnings import HolderWallets, ShareLedger
 from rackstream.invest.statement.cluster_months import ClusterTotals, Figures, Moment
+from rackstream.invest.statement.earned_revenue import Earning, earnings_of
 from rackstream.invest.statement.income_statement import ClusterMonths, Payout, Period, Share
 from rackstream.kit.caches import cached
 from rackstream.oracle.audit.revenue_auditor import measured_in
 from rackstream.own.clusters.reader.blocks import MAX_CLUSTERS
 from rackstream.own.income.reader import newest_block
+from rackstream.own.income.sources import PayerReader
 
 _PARALLEL: Final = 8
 
@@ -79,6 +83,7 @@ class ClusterMonthsReader(EventReader):
             "holders_usd6": self._running(distributions, "holdersUsd6"),
             "passed_on_usd6": self._running(fundings, "amountUsd6"),
         }
+        earnings = await self._earnings(cluster_id, income, arrears)
         found = []
         for index, bound in enumerate(self._bounds):
             # An hour belongs to the month in which it begins.
@@ -87,11 +92,23 @@ class ClusterMonthsReader(EventReader):
                 ClusterTotals(
                     final_hours=len(work.reports(begun)),
                     gpu_time=work.gpu_time(begun),
+                    revenue_earned_usd6=sum(earning.before_down(bound) for earning in earnings),
                     stream=await ledger.stream_position(bound),
                     **{name: running[index] for name, running in sums.items()},
                 )
             )
         return found
+
+    async def _earnings(
+        self, cluster_id: ClusterId, income: Sequence[Dated], arrears: Sequence[Dated]
+    ) -> list[Earning]:
+        from_sale = {event.position for _, event in arrears}
+        revenue = [dated for dated in income if dated.event.position not in from_sale]
+        prepaid = await read_prepaid(self._platform, cluster_id, self._to)
+        officers: set[Address] = set()
+        if any(unpack_booking(event.fields["ref"]) for _, event in revenue):
+            officers = await PayerReader(self._platform).officers(cluster_id, self._to.number)
+        return list(earnings_of(revenue, prepaid.prepayments, officers))
 
     def _running(self, events: Sequence[Dated], field: str) -> list[int]:
         """Sum a field over the events before each bound."""

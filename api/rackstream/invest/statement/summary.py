@@ -102,6 +102,7 @@ class _Term(NamedTuple):
 
 _HOLDERS: Final = _Term("Holders’ part", "holders_usd6")
 _EARNED: Final = _Term("Earned by you: streamed × your shares ÷ all shares", "earned_usd6")
+_REVENUE_EARNED: Final = _Term("Revenue earned, whenever it was paid in", "revenue_earned_usd6")
 _TO_HOLDERS: Final = (
     _Term("Revenue paid in", "revenue_usd6"),
     _Term("From the sale of the GPUs", "from_sale_usd6", is_optional=True),
@@ -240,6 +241,8 @@ def _cluster_lines(columns: Sequence[Figures]) -> Iterator[Line]:
     yield Line("Utilisation", [_percent(column.utilisation_bps) for column in columns])
     yield Line("Hours measured", [_number(Decimal(column.final_hours)) for column in columns])
     revenue, *_ = _TO_HOLDERS
+    if _in_cents(_REVENUE_EARNED, columns) != _in_cents(revenue, columns):
+        yield _line(_REVENUE_EARNED, columns)
     yield _line(revenue, columns, is_result=True)
     yield from _continued_sum(_TO_HOLDERS, columns)
     yield from _continued_sum(_TO_STREAM, columns)

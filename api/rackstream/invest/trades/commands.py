@@ -168,6 +168,7 @@ async def sell_list(
     offers, and renews only what is unpaid. To only see who has paid, add --dry-run.
     """
     from rackstream.base.tables.questions import read_asking
+    from rackstream.invest.trades.list_prices import require_price
     from rackstream.invest.trades.list_sales import ListSale
     from rackstream.invest.trades.plans.list_planner import ListPlanner
     from rackstream.own.shares.allocations import read_allocations
@@ -175,6 +176,7 @@ async def sell_list(
 
     find = run.connection.find_signer
     listed = read_asking(partial(read_allocations, file, find=find), layout, can_ask=run.can_ask)
+    require_price(listed, price, layout)
     columns = {key: heading for key, heading in layout.columns.items() if key == "wallet"}
     of_wallets = replace(layout, columns=columns)
     names = read_names(file, of_wallets, find=find, say=run.warn, is_required=False)

@@ -37,7 +37,7 @@ class ImportingVerbs:
         not_income: str | Sequence[str] = (),
         new: str | Sequence[str] = (),
         instalments: bool = False,
-        top_up: bool = False,
+        source: str = "",
         separate_income: bool = False,
         other_account: bool = False,
         machine: Count | Sequence[Count] = (),
@@ -48,18 +48,18 @@ class ImportingVerbs:
         """Pay a cluster the income in a list of invoices, or in a bank's or a service's export.
 
         Lines that were paid before are skipped, so the call is safe to repeat. The keywords are the
-        flags of `rackstream income import`: for `--top-up`, pass `top_up=True`.
+        flags of `rackstream income import`: for `--sales`, pass `sales=True`.
 
         Args:
             expect: Send nothing unless these dollars are due. It also confirms a doubtful sum.
             days: The days that a row covers, up to its date, if it states no period.
             where: Keep only the rows with "COLUMN=VALUE", or leave out those with "COLUMN!=VALUE".
-            income: Rows of this kind or status are income.
-            not_income: Leave out rows that have a cell with this text.
-            new: The references of lines that were not paid under another reference.
+            income: Rows of this payer, kind or status are income.
+            not_income: Leave out rows that have a cell with this text, or answer no.
+            new: Answer yes to the questions about these rows.
             instalments: Add up rows that have the same reference.
-            top_up: Pay the rest of lines that have grown.
-            separate_income: It is different money from what other files paid for the same days.
+            source: The account or book that the file is from. Default: its format or columns.
+            separate_income: The file is other money than all other sources list.
             other_account: Import as another account than the cluster's first operator.
             machine: For Vast.ai: the ids of this cluster's machines.
             sales: Read LiteLLM's files, and publish each day's tokens of `model`, or of all.
@@ -79,7 +79,7 @@ class ImportingVerbs:
             expect=optional(values.dollars, "expect", expect),
             instalments=values.switch("instalments", instalments),
             new=tuple(each(values.text, "new", new)),
-            top_up=values.switch("top_up", top_up),
+            source=values.text("source", source),
             other_account=values.switch("other_account", other_account),
             sales=values.switch("sales", sales),
             models=tuple(each(values.text, "model", model)),

@@ -7,7 +7,6 @@ from datetime import date, tzinfo
 from typing import Concatenate, Final
 
 from rackstream.chain.contracts.symbols import PLAIN_SYMBOL
-from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.domain.types import EPOCH_SECONDS, UINT32_MAX
 from rackstream.finance.auctions import commands as auctions
 from rackstream.finance.loans.commands import loans
@@ -25,7 +24,6 @@ from rackstream.invest.share_loans import commands as share_loans
 from rackstream.invest.trades import commands as trades
 from rackstream.kit.cli.nouns import Verb
 from rackstream.library import results, values
-from rackstream.library.reports.uptime_period import epochs_between, narrowed
 from rackstream.library.results import Printout, Rows
 from rackstream.library.running.runner import Runner
 from rackstream.library.underwriting.assumptions import as_typed
@@ -42,6 +40,7 @@ from rackstream.library.values import (
 )
 from rackstream.library.verbs import statements
 from rackstream.own.income import commands as income
+from rackstream.own.income.uptime_period import epochs_between
 from rackstream.own.shares.commands import pledges
 from rackstream.sell.leases import commands as leases
 from rackstream.sell.payments.commands import payments
@@ -144,12 +143,7 @@ class ReadingVerbs:
             optional(values.time, "start", start), optional(values.time, "end", end)
         )
         number = self._runner.caught_up(cluster_id)
-        if period is None:
-            found = self._read(income.uptime, number, hours=shown)
-        else:
-            now = self._runner.fetch(lambda run: run.platform.now())
-            since_start = max(epoch_at(now) - period.start, 0)
-            found = narrowed(self._read(income.uptime, number, hours=since_start), period)
+        found = self._read(income.uptime, number, hours=shown, period=period)
         return results.Uptime.read(found.showing(details))
 
     @keywords(utilization="utilisation")

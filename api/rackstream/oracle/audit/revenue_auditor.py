@@ -34,6 +34,7 @@ from rackstream.domain.revenue.outside_income import (
     is_one_off,
     line_id,
     power_hours,
+    unpack_booking,
     unpack_line,
 )
 from rackstream.domain.revenue.plausibility import HOURS
@@ -276,6 +277,8 @@ class RevenueAuditor(EventReader):
             key, days = stated
             period = range(24 * days.start, 24 * days.stop)
             line = None if key == line_id("") else fields["ref"]
+            booking = unpack_booking(fields["ref"])
+            payment = replace(payment, credit_usd6=booking.credit_usd6 if booking else 0)
             return replace(payment, source=Source.OUTSIDE, period=period, line=line)
         return replace(payment, source=_SOURCES.get(fields["kind"], Source.LEASES))
 

@@ -86,11 +86,13 @@ class Payers:
 
 @dataclass(frozen=True)
 class Lifetime:
-    """All of a cluster's final hours and payments. `unrelated` leaves out related parties."""
+    """All of a cluster's final hours and payments. `unrelated` leaves out related parties.
+    `credits` are the officers' payments that book or deduct a credit."""
 
     measured: Mapping[Epoch, ClusterFigures]
     payments: Sequence[Payment]
     unrelated: Sequence[Payment]
+    credits: Sequence[Payment]
 
 
 @dataclass(frozen=True)
@@ -226,7 +228,8 @@ class PayerReader:
             self._history_of(cluster_id, None).until(block, auditor),
             self._parties(cluster_id, block.number),
         )
-        return Lifetime(measured, payments, parties.unrelated(payments))
+        credits = [paid for paid in payments if paid.credit_usd6 and paid.payer in parties.officers]
+        return Lifetime(measured, payments, parties.unrelated(payments), credits)
 
     def _history_of(self, cluster_id: ClusterId, days: int | None = HISTORY_DAYS) -> ClusterHistory:
         if (cluster_id, days) not in self._history:

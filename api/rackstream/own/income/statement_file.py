@@ -7,15 +7,21 @@ from pathlib import Path
 from typing import Final
 
 from rackstream.base.files.presence import is_file
-from rackstream.base.tables.columns import Column, with_layout
+from rackstream.base.tables.columns import Column, name_and_unit, with_layout
 from rackstream.base.tables.files import table_lines
 from rackstream.base.tables.garbage_collection import without_garbage_collection
 from rackstream.base.tables.header import HEADER_ROWS, Header
 from rackstream.base.tables.layout import NO_LAYOUT, Layout
 from rackstream.base.tables.rows import header_of
 from rackstream.domain.errors import TableRefused
+from rackstream.domain.revenue.outside_income import source_id
 from rackstream.own.income.statements.choices import NO_CHOICES, Choices
-from rackstream.own.income.statements.formats import REQUIRED, format_of, required_columns
+from rackstream.own.income.statements.formats import (
+    ANY_TABLE,
+    REQUIRED,
+    format_of,
+    required_columns,
+)
 from rackstream.own.income.statements.lines import Line, Summary
 from rackstream.own.income.statements.litellm import is_litellm
 from rackstream.own.income.statements.table import MAX_ROWS, TableReader
@@ -47,7 +53,7 @@ def read_statement(
     if is_vast(start):
         if choices.conditions:
             raise TableRefused("--where does not apply to Vast.ai's earnings: use --machine")
-        return read_earnings(chain(start, rest), set(machines), today)
+        return read_earnings(chain(start, rest), set(machines), today, choices.source)
     if machines:
         raise TableRefused(
             "--machine applies only to Vast.ai's earnings files: select rows with --where"
@@ -56,7 +62,15 @@ def read_statement(
     try:
         header, required = _find_header(start, finding)
         form = format_of(header.names)
-        reader = TableReader(chain(start, rest), form, layout, choices, required=required)
+        headings = sorted(filter(None, (name_and_unit(name)[0] for name in header.names)))
+        source = source_id(
+            choices.source or (" ".join(headings) if form is ANY_TABLE else form.name)
+        )
+        accepted = dict.fromkeys((*choices.accepted.get(source.hex(), ()), *layout.ignored))
+        layout = replace(layout, ignored=tuple(accepted))
+        reader = TableReader(
+            chain(start, rest), form, layout, choices, required=required, source_id=source
+        )
     except TableRefused:
         if is_litellm(start) and not layout.columns:
             raise TableRefused("the file looks like LiteLLM's log or export: add --sales") from None

@@ -7,6 +7,7 @@ from pathlib import Path
 
 from rackstream.base.tables.columns import Column
 from rackstream.base.tables.files import table_lines
+from rackstream.base.tables.harmless import spoken
 from rackstream.base.tables.layout import NO_LAYOUT, Layout
 from rackstream.base.tables.numbers import decimal_mark, parse_amounts
 from rackstream.base.tables.rows import Rows
@@ -21,16 +22,19 @@ COLUMNS = (
     Column("shares", ("shares", "number of shares", "share count"), prefers_visible=True),
 )
 
+_MONEY = re.compile(r"\b(price|amount|invest(ed|ment)|commitment|total|cost|usd)\b(?! date)|\$")
 _PRICE_OR_PERCENT = re.compile(r"\$ ?([\d.,]+)|([\d.,]+) ?%")
 
 
 class Allocations(dict[Address, int]):
     """Each wallet's shares in millionths. `rows` has the number of each wallet's row.
-    `notes` say which rows were left out. `terms` describe the other columns."""
+    `notes` say which rows were left out. `terms` describe the other columns.
+    `money` has each row's prices and sums, by their headings."""
 
     def __init__(self) -> None:
         super().__init__()
         self.rows: dict[Address, int] = {}
+        self.money: dict[int, dict[str, str]] = {}
         self.notes: list[str] = []
         self.terms: list[str] = []
 
@@ -50,8 +54,12 @@ def read_allocations(
     wallets: list[Address | None] = []
     cells: list[tuple[int, str]] = []
     marks: set[str] = set()
+    priced = {index: name for index, name in rows.headings().items() if _is_money(name)}
+    priced.pop(rows.place("shares").index, None)
     for row, holder, (amount,) in wallet_rows(rows, find, bad, allocations.terms):
         marks.update(_decimal_marks(rows.fields))
+        money = {name: rows.fields[index].strip() for index, name in priced.items()}
+        allocations.money[row] = {name: text for name, text in money.items() if _is_amount(text)}
         if holder is not None or amount.strip():
             wallets.append(holder)
             cells.append((row, amount))
@@ -79,6 +87,14 @@ def read_allocations(
     if not allocations:
         raise Malformed("list", str(path), "at least one allocation")
     return allocations
+
+
+def _is_money(heading: str) -> bool:
+    return _MONEY.search(spoken(heading)) is not None and "%" not in heading
+
+
+def _is_amount(text: str) -> bool:
+    return re.fullmatch(r"(?i)(usd|\$)? ?\d[\d.,' ]*(usd|\$)?", text) is not None
 
 
 def _decimal_marks(fields: Sequence[str]) -> Iterator[str]:

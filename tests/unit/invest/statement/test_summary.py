@@ -29,6 +29,7 @@ def random_moment(rng):
         final_hours=0,
         gpu_time=GpuTime(0, 0, 0, 0, 0),
         received_usd6=usd6(),
+        revenue_earned_usd6=0,
         from_sale_usd6=usd6(),
         costs_usd6=usd6(),
         lenders_usd6=usd6(),

@@ -1,17 +1,14 @@
 """The exports of known services. Headers follow public parsers, and all values are invented."""
 
+from collections import Counter
 from decimal import Decimal
 from pathlib import Path
 
 import pytest
 
 from rackstream.base.tables.layout import Layout
-from rackstream.domain.errors import Conflict, InvalidInput
-from rackstream.domain.revenue.outside_income import line_id
+from rackstream.domain.errors import InvalidInput
 from rackstream.own.income.statement_file import read_statement
-from rackstream.own.income.statements.comparison import compare
-from rackstream.own.income.statements.lines import Paid
-from rackstream.own.income.statements.paid_days import find_due
 
 EXPORTS, TODAY = Path(__file__).with_name("exports"), 20_830
 DOLLARS_BY_REFERENCE = {
@@ -22,12 +19,10 @@ DOLLARS_BY_REFERENCE = {
     "stripe-invoices.csv": {"in_1": "1000"},
     "paypal-activity.csv": {"5AB00000CD0000001": "962", "5AB00000CD0000002": "400"},
     "paypal-german.csv": {"7EF00000GH0000001": "1400"},
-    "xero-invoices.csv": {"INV-0201": "940"},
+    "xero-invoices.csv": {"INV-0201": "1000", "CN-0204": "-60"},
     "quickbooks-invoices.csv": {"2001": "1500", "2002": "400", "2004": "250"},
     "mercury.csv": {"N-7": "1500"},
 }
-# Xero's credit note names no invoice.
-LAYOUTS = {"xero-invoices.csv": "refund=17/11/2026 60.0000=INV-0201"}
 
 
 @pytest.fixture
@@ -35,7 +30,7 @@ def read_export(tmp_path):
     def read_export(name, old="", new="", encoding="utf-8"):
         text = (EXPORTS / name).read_text("utf-8").replace(old, new)
         (tmp_path / name).write_text(text, encoding)
-        return read_statement(tmp_path / name, TODAY, Layout.parse(LAYOUTS.get(name, "")))
+        return read_statement(tmp_path / name, TODAY)
 
     return read_export
 
@@ -46,10 +41,13 @@ def test_read_statement__an_export__gives_its_income_and_accounts_for_the_rest(
     read_export, name, encoding
 ):
     lines, summary = read_export(name, encoding=encoding)
+    net = Counter()
+    for line in lines:
+        net[line.origins[0] if line.origins else line.reference] += Decimal(line.usd6) / 10**6
     assert {
-        line.reference: str(Decimal(line.usd6) / 10**6) for line in lines
+        reference: f"{usd.normalize():f}" for reference, usd in net.items() if usd
     } == DOLLARS_BY_REFERENCE[name]
-    assert summary.total_usd6 == sum(line.usd6 for line in lines) + summary.left_out.total()
+    assert summary.total_usd6 == sum(max(line.usd6, 0) for line in lines) + summary.left_out.total()
     assert summary.warnings == summary.doubts == []
 
 
@@ -97,54 +95,6 @@ def test_read_statement__a_heading_with_another_unit__stops(tmp_path, unit, layo
 
 
 @pytest.mark.parametrize(
-    ("name", "alias"),
-    [
-        ("paypal-activity.csv", "N-7"),
-        ("xero-invoices.csv", "GPUs"),
-        ("stripe-payments.csv", "in_1"),
-        ("stripe-balance-report.csv", "ch_1"),
-    ],
-)
-def test_read_statement__another_column_names_the_line__is_an_alias(read_export, name, alias):
-    lines, _ = read_export(name)
-
-    assert alias in lines[0].aliases
-
-
-def test_find_due__stripes_payouts__are_doubted_once_another_file_was_imported(tmp_path):
-    path = tmp_path / "payouts.csv"
-    path.write_text(
-        "id,Amount,Created (UTC),Currency,Arrival Date (UTC),Source Type,Destination,Status,Type\n"
-        "po_5,2000.00,2026-11-21 00:10,usd,2026-11-23 00:00,card,ba_5,paid,bank_account\n"
-    )
-    (line,), summary = read_statement(path, TODAY)
-    assert line.usd6 == 2_000 * 10**6
-    assert find_due([line], summary, {}).doubts == []
-
-    days = range(line.days.start - 9, line.days.start - 8)
-    charges = {line_id("ch_1"): Paid(10**6, days, periods={days})}
-    (doubt,) = find_due([line], summary, charges).doubts
-    assert "pays that money again" in doubt
-
-
-@pytest.mark.parametrize(
-    "name", ["stripe-balance-report.csv", "stripe-balance-history.csv", "stripe-payments.csv"]
-)
-@pytest.mark.parametrize(("days_later", "is_doubted"), [(-1, False), (2, True), (60, False)])
-def test_find_due__stripes_charges__are_doubted_if_a_payout_may_have_followed(
-    read_export, name, days_later, is_doubted
-):
-    """Last month's charges, or a payment long after these, are no payout of them."""
-    (line, *_), summary = read_export(name)
-    days = range(line.days.start + days_later, line.days.start + days_later + 1)
-    payout = {line_id("po_9"): Paid(10**6, days, periods={days})}
-
-    doubts = find_due([line], summary, payout).doubts
-
-    assert any("Stripe’s payouts" in doubt for doubt in doubts) == is_doubted
-
-
-@pytest.mark.parametrize(
     ("name", "old", "new", "paid_as"),
     [
         ("stripe-balance-report.csv", "source_id", "note", "ch_1"),
@@ -152,31 +102,24 @@ def test_find_due__stripes_charges__are_doubted_if_a_payout_may_have_followed(
         ("stripe-balance-history.csv", "Node 1", "Payment for INV-7", "INV-7"),
     ],
 )
-def test_compare__another_cell_names_a_paid_reference__stops(read_export, name, old, new, paid_as):
+def test_read_statement__another_cell_names_a_reference__is_noted(
+    read_export, name, old, new, paid_as
+):
     lines, _ = read_export(name, old, new)
 
-    with pytest.raises(Conflict, match=rf"names '{paid_as}', for which \$1.00 was paid"):
-        compare(lines, {line_id(paid_as): Paid(10**6)}, {})
+    assert paid_as in lines[0].other_ids
 
 
-@pytest.mark.parametrize("top_up", [False, True])
-def test_compare__a_charge_whose_balance_transaction_was_paid__is_that_payment(tmp_path, top_up):
-    """Amounts are in cents. The charge of $100 was already paid as txn_1, less a fee of $3."""
+def test_read_statement__a_charge_with_its_balance_transaction__names_it(tmp_path):
     path = tmp_path / "charges.csv"
     path.write_text(
         "id,object,amount,amount_refunded,created,balance_transaction\n"
-        "ch_1,charge,10000,0,1794650000,txn_1\nch_2,charge,500,0,1794650000,txn_2\n"
+        "ch_1,charge,10000,0,1794650000,txn_1\n"
     )
-    lines, _ = read_statement(path, TODAY)
 
-    found = compare(lines, {line_id("txn_1"): Paid(97 * 10**6)}, {}, top_up=top_up)
+    (line,), _ = read_statement(path, TODAY)
 
-    assert [line.reference for line in found.due] == ["ch_2"]
-    assert found.renamed == {"ch_1": "txn_1"}
-    assert found.changed == []
-    assert found.warnings == found.doubts == []
-    assert found.paid_usd6 == 97 * 10**6
-    assert found.left_out.total() == 3 * 10**6
+    assert line.whole == "txn_1"
 
 
 @pytest.mark.parametrize(("other", "day"), [("Shipped", 20_454), ("Paid date", 20_455)])

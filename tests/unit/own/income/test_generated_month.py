@@ -6,10 +6,10 @@ from random import Random
 import pytest
 
 from rackstream.domain.errors import TableRefused
+from rackstream.own.income.ledger.daily_limit import find_due_sales
 from rackstream.own.income.statements.choices import Condition
-from rackstream.own.income.statements.lines import Paid
-from rackstream.own.income.statements.paid_days import find_due
 from rackstream.own.income.statements.sales import read_sales
+from tests.support.features.books import Books
 from tests.support.features.litellm_month import (
     COMMON_TAG,
     DAY,
@@ -30,24 +30,19 @@ OVERLAPS = (
 )
 
 
-class Books:
-    """Records payments as the chain does."""
-
+class SalesBooks(Books):
     def __init__(self):
-        self.payments = {}
+        super().__init__(find_due_sales)
         self.paid = Counter()
         self.notes = {}
 
-    def pay(self, paths, where=(), models=(), *, top_up=True):
+    def pay(self, paths, where=(), models=()):
         conditions = list(map(Condition.parse, where))
-        lines, summary = read_sales(paths, DAYS.stop, models=models, conditions=conditions)
-        found = find_due(lines, summary, self.payments, top_up=top_up)
-        for line, usd6 in found.due.items():
-            first = Paid(days=line.days, periods={line.days})
-            self.payments.setdefault(line.id, first).usd6 += usd6
+        due = self.book(*read_sales(paths, DAYS.stop, models=models, conditions=conditions))
+        for line, row, usd6 in due.changes:
             self.paid[line.days.start] += usd6
-            self.notes[line.id] = line.note
-        return found
+            self.notes[row] = line.note
+        return due
 
 
 def sales_by_day(requests):
@@ -77,7 +72,7 @@ def test_import__any_files_in_any_order__never_overpays_and_explains_the_rest(tm
     requests = month(random, count=240, has_foreign=has_foreign)
     # Only a file with models can tell the cluster's requests from another provider's.
     exports = [form for form in EXPORTS if form.split == "model" or not has_foreign]
-    books = Books()
+    books = SalesBooks()
     for _ in range(8):
         # Save one or two files, in random formats, with random parts of the month.
         first, other = (random.choice(random.choice([LOGS, exports])) for _ in range(2))
@@ -97,19 +92,22 @@ def test_import__any_files_in_any_order__never_overpays_and_explains_the_rest(tm
                 listed = [request for request in listed if request.model in models]
 
         # The import may only refuse files whose rows can overlap.
-        top_up = random.random() < 0.7
         try:
-            found = books.pay(paths, where, models, top_up=top_up)
+            found = books.pay(paths, where, models)
         except TableRefused as error:
             may_overlap = first.entity == "tag" or (len(forms) > 1 and set(forms) - set(LOGS))
             if may_overlap and any(cause in error.message for cause in OVERLAPS):
                 continue
             raise
 
-        # Unpaid sales are reported as left out, unless they wait for a top-up.
+        # Unpaid sales are reported as left out.
         assert not books.paid - sales_by_day(requests), "overpaid"
-        unpaid = sales_by_day(listed).total() - found.paid_usd6 - sum(found.due.values())
-        assert unpaid == found.left_out.total() or (found.changed and not top_up)
+        unpaid = (
+            sales_by_day(listed).total()
+            - found.paid_usd6
+            - sum(change.usd6 for change in found.changes)
+        )
+        assert unpaid == found.left_out.total()
         assert found.warnings or not found.left_out.total()
     assert books.paid
 
@@ -117,7 +115,7 @@ def test_import__any_files_in_any_order__never_overpays_and_explains_the_rest(tm
 def test_import__a_whole_month_in_any_form__pays_what_was_sold(tmp_path):
     requests = month(Random(1), count=60, has_foreign=False)
     for form in (*LOGS, *EXPORTS):
-        books = Books()
+        books = SalesBooks()
         where = [f"{form.entity_column}={COMMON_TAG}"] if form.entity == "tag" else []
         books.pay([save(requests, form, tmp_path)], where)
         assert books.paid == sales_by_day(requests), form
@@ -131,7 +129,7 @@ def test_import__each_teams_file_and_then_all_together__pays_what_was_sold(tmp_p
         for team in ("t0", "t1")
     ]
     paths = [save(part, form, tmp_path, number) for number, part in enumerate(teams)]
-    books = Books()
+    books = SalesBooks()
 
     for chosen in (paths[:1], paths[1:], paths, paths * 2):
         books.pay(chosen)
@@ -143,7 +141,7 @@ def test_import__request_log_filtered_by_server__counts_only_that_servers_tokens
     """The log also has another provider's requests. Its first part is imported, and then all of it.
     Each payment's note publishes its tokens."""
     requests = month(Random(3), count=240, has_foreign=True)
-    books = Books()
+    books = SalesBooks()
 
     for part in (requests[:100], requests):
         books.pay([save(part, Form(), tmp_path)], ["api_base=http://gpu"])

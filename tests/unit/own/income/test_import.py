@@ -13,7 +13,7 @@ from rackstream.chain.client import ChainClient
 from rackstream.chain.signer import AccountSigner, NotMined
 from rackstream.chain.views import IncomeKind
 from rackstream.domain.errors import NodeRefused
-from rackstream.domain.revenue.outside_income import line_id, pack_line_id
+from rackstream.domain.revenue.outside_income import Booking, pack_booking, row_id
 from rackstream.kit.cli import run
 from rackstream.own.income.plans import imports
 from rackstream.own.income.plans.imports import doubtful_nonces
@@ -68,64 +68,75 @@ def test_import__overlapping_files_without_references__pay_each_row_once(run_imp
     assert run_import("2026-01-03,300,\n2026-01-02,20,\n2026-01-02,20,\n").paid_usd == 300 + 20
 
 
-@pytest.mark.parametrize(("first", "second"), [("A", ""), ("", "A")])
-def test_import__a_day_and_amount_with_and_without_a_reference__stops_until_it_is_settled(
-    run_import, first, second
-):
-    run_import(f"2026-01-01,5,{first}\n")
-    text = f"2026-01-01,5,{second}\n2026-01-02,20,B\n"
-    date_amount_and_ordinal = "2026-01-01/5.00/1"  # Stands in for a missing reference.
-    reference = second or date_amount_and_ordinal
+def test_import__a_second_source__stops_until_each_payer_has_a_saved_answer(run_import):
+    run_import("2026-01-01,90,INV-2\n")
+    january = "Date,Amount,Description\n2026-01-30,90,KELVAN 4711\n2026-01-30,7,BRUMIR 12\n"
+
+    paid, output = run_import(january, "--yes")
+
+    assert paid == 0
+    assert "add --income kelvan. If not, add --not-income kelvan" in output
+    assert run_import(january, "--not-income kelvan --income brumir --dry-run").paid_usd == 0
+    assert "2 open questions" in run_import(january).output
+    assert run_import(january, "--not-income kelvan --income brumir").paid_usd == 7
+    assert run_import(january.replace("01-30", "02-27"), "--yes").paid_usd == 7
+
+
+def test_import__at_a_terminal__asks_once_about_a_column_and_a_payer(run_import, monkeypatch):
+    run_import("2026-01-01,90,INV-2\n")
+    january = "Date,Amount,Description,Hall\n2026-01-30,9,KELVAN,A\n2026-01-30,7,BRUMIR,B\n"
+    with monkeypatch.context() as attended:
+        attended.setattr(run.Run, "can_ask", True)
+        attended.setattr("click.prompt", Mock(side_effect=["yes", "all"]))
+        run_import(january, "--dry-run")
+
+    assert run_import(january, "--yes").paid_usd == 9 + 7
+
+
+def test_import__credits__are_deducted_and_shown_to_holders(run_import, terminal):
+    run_import("2026-01-01,40,A\n")
+
+    assert run_import("2026-02-01,-21,CN-1\n").paid_usd == 0.01
+    history = " ".join(terminal.ok("cluster history 1").split())
+    assert "$21.01 will be deducted from later income" in history
+    assert run_import("2026-03-01,50,B\n").paid_usd == 28.99
+    history = terminal.json("cluster history 1")
+    assert sum(int(month["creditsUsd6"]) for month in history["rows"]) == 21 * USD
+    assert history["openCreditUsd6"] == "0"
+
+
+def test_import__a_strangers_credit__is_not_deducted(run_import, terminal, customer):
+    forged = pack_booking(Booking(b"any", row_id("x"), True, 500 * USD), range(20_455, 20_456))
+    terminal.ok(f"income pay 1 --dollars 0.01 --ref 0x{forged.hex()}", customer)
+
+    assert run_import("2026-01-01,40,A\n").paid_usd == 40
+    assert terminal.json("cluster history 1")["openCreditUsd6"] == "0"
+    assert "only an officer" in run_import("2026-02-01,-5,CN-1\n", "--other-account", customer)[1]
+
+
+def test_import__a_credit_above_its_sources_income__pays_the_other_rows_and_fails(run_import):
+    text = "2026-01-01,40,A\n2026-01-02,-900,CN-1\n"
 
     paid, output = run_import(text)
 
-    assert paid == 0
-    assert f"--new '{reference}'" in output
-
-    # Skipping the doubtful row pays only B. Declaring it new pays it, once.
-    assert run_import(text, f"--not-income {reference}").paid_usd == 20
-    assert run_import(text, f"--new {reference}").paid_usd == 5
-    assert run_import(text, f"--new {reference}").paid_usd == 0
+    assert paid == 40
+    assert "the other lines are paid, but a credit is not booked" in output
+    assert "nothing sent" in run_import(text, "--not-income 'credit CN-1@2026-01-02'").output
 
 
-@pytest.mark.parametrize("is_in_the_file", [False, True])
-def test_import__a_row_names_an_invoice_that_is_paid__stops_until_it_is_settled(
-    run_import, is_in_the_file
-):
-    header = "Date,Amount,Reference,Description\n"
-    invoice = "2026-01-01,90,INV-2,Rent\n"
-    run_import(header + invoice)
-    text = f"{header}{invoice * is_in_the_file}2026-02-01,90,007,Payment for INV-2\n"
+def test_import__interrupted__says_what_is_paid(run_import, monkeypatch):
+    mined = run.Run.mined
 
-    paid, output = run_import(text)
+    def interrupting(self, step, receipt):
+        mined(self, step, receipt)
+        if step.text.startswith("Pay"):
+            raise KeyboardInterrupt
 
-    assert paid == 0
-    assert "--not-income '7' if it is that money, or --new '7'" in output
-    assert "0 new" in run_import(text, "--not-income 7").output
-    assert run_import(text, "--new 7").paid_usd == 90
-    assert "0 new" in run_import(text).output
+    monkeypatch.setattr(run.Run, "mined", interrupting)
 
+    _, output = run_import("2026-01-01,1,A\n2026-01-02,20,B\n")
 
-def test_import__a_row_grows_twice__stops_and_is_topped_up_under_its_first_identity(run_import):
-    morning, noon, evening = (f"2026-01-01,40,\n2026-01-02,{usd},\n" for usd in (131, 150, 170))
-    run_import(morning)
-
-    paid, output = run_import(noon)
-
-    assert paid == 0
-    assert "$131.00 was paid, and the file now has $150.00" in output
-    assert run_import(noon, "--top-up").paid_usd == 150 - 131
-    assert "$150.00 was paid, and the file now has $170.00" in run_import(evening).output
-    assert run_import(evening, "--top-up").paid_usd == 170 - 150
-    assert "0 new, 2 paid before, 0 changed" in run_import(evening).output
-    assert "2026-01-02/131.00/1 has changed: $170.00 was paid" in run_import(morning).output
-
-
-def test_import__a_larger_row_that_is_another__is_paid_in_full_once(run_import):
-    teams = "Date,Amount,Team\n2026-01-01,5,a\n2026-01-01,8,b\n"
-    assert [run_import(teams, f"--where Team={team}").paid_usd for team in "ab"] == [5, 8]
-    assert run_import("2026-01-01,9,\n", "--new 2026-01-01/9.00/1").paid_usd == 9
-    assert run_import("2026-01-01,9,\n", "--new 2026-01-01/9.00/1").paid_usd == 0
+    assert "At least $1.00 of $21.00 is paid. Run the import again" in output
 
 
 def test_import__many_lines__shows_the_largest_above_the_question(run_import):
@@ -137,29 +148,6 @@ def test_import__many_lines__shows_the_largest_above_the_question(run_import):
     review = output.partition("Pay cluster 1: $155.00\n")[2].splitlines()
     assert review[0] == "  2026-01-01 'Customer 20': $20.00"
     assert review[5] == "  5 other lines: $65.00"
-
-
-def test_import__the_same_text_in_another_month__is_paid_once_as_advised(run_import):
-    first = "2026-01-01,5,Rent\n"
-    second = "2026-02-01,5,Rent\n"
-    run_import(first)
-
-    assert "--new 'Rent@2026-02-01'" in run_import(second).output
-    assert run_import(second, "--new Rent@2026-02-01").paid_usd == 5
-    assert "1 paid before, 0 changed" in run_import(second).output
-    assert run_import(first + second, "--instalments --top-up").paid_usd == 0
-
-
-def test_import__a_paid_amount_under_another_reference__stops_until_it_is_settled(run_import):
-    run_import("2026-01-01,5,INV-1\n")
-    bank = "2026-01-03,5,FT1\n2026-01-03,20,FT2\n"
-
-    paid, output = run_import(bank)
-
-    assert paid == 0
-    assert "FT1 may be paid twice" in output
-    assert run_import(bank, "--not-income FT1").paid_usd == 20
-    assert run_import(bank, "--expect 5").paid_usd == 5
 
 
 def test_import__a_total_that_disagrees__stops_only_while_a_line_is_due(run_import):
@@ -243,29 +231,16 @@ def test_import__one_account_twice_at_once__pays_once(run_import, before_sending
     assert "has sent another transaction" in output
 
 
-def test_import__a_changed_line__is_reported_and_topped_up_only_on_request(run_import):
-    run_import("2026-01-01,10,A\n2026-01-01,10,B\n2026-01-01,10,C\n")
-    changed = "2026-01-01,12,A\n2026-01-01,9,B\n2026-01-02,10,C\n"
-
-    paid, output = run_import(changed)
-
-    assert paid == 0
-    assert "0 new, 0 paid before, 3 changed" in output
-    assert "A has changed: $10.00 was paid for 2026-01-01, and the file says $12.00" in output
-    assert run_import(changed, "--top-up").paid_usd == 12 - 10
-    assert run_import(changed, "--top-up").paid_usd == 0
-
-
 def test_import__vast_by_account_and_by_machine__pays_no_day_twice_and_names_nobody(run_import):
     """`vast` takes dollars by day and by machine. Its file names the host, Ada."""
     assert run_import(vast({20_000: 1}, {1: 1})).paid_usd == 1
     both = vast({20_000: 3, 20_001: 30}, {1: 11, 2: 22})
 
-    paid, output = run_import(both, "--machine 1 --machine 2 --top-up")
+    paid, output = run_import(both, "--machine 1 --machine 2")
 
     assert paid == 3 + 30 - 1
     assert "Ada" not in output
-    assert run_import(vast({20_000: 2, 20_001: 20}, {2: 22}), "--top-up").paid_usd == 0
+    assert run_import(vast({20_000: 2, 20_001: 20}, {2: 22})).paid_usd == 0
 
 
 def test_import__paid_by_another_while_it_asks__sends_nothing(
@@ -293,35 +268,8 @@ def test_import__before_it_asks__shows_format_columns_and_sum(run_import):
     _, output = run_import("2026-01-01,10,A\n2026-01-02,30,B\n2026-01-03,-4,B\n", "--dry-run")
 
     assert "Columns: date='date', amount='amount', reference='reference'." in output
-    sums = "$40.00 in the file $4.00 left out: refunds $10.00 paid before $26.00 to pay"
+    sums = "$40.00 in the file $10.00 paid before $4.00 deducted for credits $26.00 to pay"
     assert sums in " ".join(output.split())
-
-
-def test_import__a_refund_after_its_line_was_paid__is_reported_and_lowers_no_other(run_import):
-    run_import("2026-01-01,10,A\n")
-    later = "2026-01-01,10,A\n2026-01-02,30,B\n2026-01-03,-10,A\n"
-
-    paid, output = run_import(later)
-
-    assert paid == 30
-    assert "A has changed: $10.00 was paid, and the file leaves it out" in output
-    assert run_import(later, "--top-up").paid_usd == 0
-
-
-def test_import__a_line_paid_under_a_free_text__is_found_from_its_export(
-    run_import, terminal, operator, tmp_path
-):
-    run_import("2026-11-30,24,Monthly rent\n")
-    path = tmp_path / "xero.csv"
-    path.write_text(
-        "ContactName,InvoiceNumber,Reference,InvoiceDate,Total,InvoiceAmountDue\n"
-        "A,INV-1,Monthly rent,30/11/2026,24,0\nB,INV-2,Monthly rent,30/11/2026,24,0\n"
-    )
-    line = f"income import 1 {path}"
-
-    assert "both match the payment of $24.00" in terminal.refused(line, operator)
-    assert terminal.json(f"{line} --new INV-2", operator)["amountUsd6"] == str(24 * USD)
-    assert terminal.json(line, operator)["toPayUsd6"] == "0"
 
 
 @pytest.mark.parametrize(("max_pending", "blocks"), [(16, 1 + ceil(40 / 16)), (4, 1 + 40 // 4)])
@@ -373,8 +321,7 @@ def test_import__node_drops_a_line_then_another_file__pays_no_line_twice(
     """C waits behind B, and is mined as soon as any transaction takes the nonce of B."""
     send_raw = ChainClient.send_raw
     sent = []
-    january_2 = range(20_455, 20_456)  # In days since 1970.
-    line_b = pack_line_id(line_id("B"), january_2)
+    line_b = row_id("b")
 
     async def dropping(client, raw):
         if line_b in raw and not sent:
@@ -412,6 +359,17 @@ def test_pay__one_reference_with_and_without_days__pays_once(
 
     assert income_cluster.state.received - before == USD
     assert run_import("2026-01-01,1,A\n").paid_usd == 0
+
+
+@pytest.mark.parametrize(
+    "terms", ["--dollars 2 --first-day 2026-01-01", "--dollars 1 --first-day 2026-02-01"]
+)
+def test_pay__a_reference_with_other_terms__fails(terminal, income_cluster, customer, terms):
+    terminal.ok("income pay 1 --dollars 1 --ref PO-1 --first-day 2026-01-01", customer)
+
+    refusal = terminal.refused(f"income pay 1 --ref po-1 {terms}", customer)
+
+    assert "$1.00 was paid for 2026-01-01 with this reference" in refusal
 
 
 @pytest.mark.parametrize(

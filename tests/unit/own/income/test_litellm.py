@@ -100,15 +100,6 @@ def test_read_sales__joined_exports_with_empty_models__count_each_key_once(read)
     assert line.note.model == "llama"
 
 
-@pytest.mark.parametrize(("column", "selects"), [("team_id", True), ("api_base", False)])
-def test_read_sales__a_filter__selects_customers_only_by_their_column(read, column, selects):
-    text = "startTime,spend,team_id,api_base\n2026-01-01 00:00:00,1,a,a\n"
-
-    _, summary = read(text, conditions=[Condition(column, "b", keeps=False)])
-
-    assert summary.selects_customers == selects
-
-
 def test_read_sales__several_providers__shows_the_sum_of_each_server(read):
     _, summary = read(
         "startTime,spend,api_base,custom_llm_provider\n"

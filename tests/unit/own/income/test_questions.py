@@ -1,14 +1,12 @@
 """A statement stops once, and the advice that it prints first gives the right sum."""
 
-import io
 import re
 import shlex
 from functools import partial
 
 import pytest
 
-from rackstream.base.tables.layout import NO_LAYOUT, Layout
-from rackstream.base.tables.questions import TableUnclear, read_asking
+from rackstream.base.tables.questions import TableUnclear
 from rackstream.domain.errors import TableRefused
 from rackstream.own.income.statement_file import read_statement
 from rackstream.own.income.statements.choices import Choices, Condition
@@ -16,13 +14,6 @@ from rackstream.own.income.statements.choices import Choices, Condition
 TODAY = 20_830
 USD = 10**6
 BANK = "Date,Description,Transaction Amount\n2026-12-01,ACH deposit from ACME,700.00\n"
-RETURNS = (
-    "Date,Description,Amount,Plan\n"
-    '2026-12-01,ACME,"1,500.00",Spot\n'
-    "2026-12-02,BOLT,700.00,Spot\n"
-    '2026-12-03,RETURNED ITEM,"-1,500.00",\n'
-    "2026-12-03,RETURNED ITEM FEE,-12.00,\n"
-)
 
 
 @pytest.fixture
@@ -66,28 +57,6 @@ def test_read_statement__own_transfer__asks_and_first_advises_to_drop_it(reader,
 @pytest.mark.parametrize("description", ["Wire from Union Savings Bank", "BOLT pays to checking"])
 def test_read_statement__a_customer_whose_text_names_an_account__passes(reader, description):
     assert amounts(reader(f"{BANK}2026-12-02,{description},90.00\n")()) == [700, 90]
-
-
-def test_read_statement__returns_and_an_unknown_value__one_stop_has_all_options(reader):
-    read = reader(RETURNS)
-    settings = [
-        "refund=2026-12-03 1500.00=2026-12-01/1500.00/1",
-        "refund=2026-12-03 12.00=none",
-        "ignore=Plan=Spot",
-    ]
-
-    with pytest.raises(TableUnclear) as unclear:
-        read()
-
-    assert [setting for setting in settings if setting not in unclear.value.remedy] == []
-    assert amounts(read(Layout.parse(",".join(settings)))) == [700]
-
-
-def test_read_asking__returns__are_answered_by_letter(reader, monkeypatch, capsys):
-    monkeypatch.setattr("sys.stdin", io.StringIO("a\nn\ny\n"))
-
-    assert amounts(read_asking(reader(RETURNS), NO_LAYOUT, can_ask=True)) == [700]
-    assert "a: 2026-12-01 'ACME', $1,500.00" in capsys.readouterr().err
 
 
 def test_read_statement__a_row_without_a_date__needs_none_unless_it_may_count(reader):

@@ -1,14 +1,14 @@
 """A refund follows the line that it names, whatever the filters and the bank's kinds of row."""
 
+from collections import Counter
+
 import pytest
 
 from rackstream.base.tables.layout import Layout
-from rackstream.base.tables.questions import TableUnclear
 from rackstream.domain.errors import TableRefused
 from rackstream.own.income.statement_file import read_statement
 from rackstream.own.income.statements.choices import Choices, Condition
-from rackstream.own.income.statements.comparison import compare
-from rackstream.own.income.statements.lines import Paid
+from rackstream.own.income.statements.lines import Certainty
 
 USD = 10**6
 TODAY = 20_830
@@ -45,7 +45,10 @@ def read(tmp_path):
         choices = Choices(conditions=[Condition.parse(where)] if where else ())
         layout = Layout.parse(f"only={only}" if only else layout)
         lines, summary = read_statement(tmp_path / "income.csv", TODAY, layout, choices=choices)
-        assert summary.total_usd6 == sum(line.usd6 for line in lines) + summary.left_out.total()
+        assert (
+            summary.total_usd6
+            == sum(max(line.usd6, 0) for line in lines) + summary.left_out.total()
+        )
         return lines, summary
 
     return read
@@ -58,7 +61,16 @@ def read_part(request, read):
 
 
 def dollars(lines):
-    return {line.reference: line.usd6 / USD for line in lines}
+    """Net each credit with the line that it names."""
+    assert unclear_dollars(lines) == []
+    sums = Counter()
+    for line in lines:
+        sums[line.origins[0] if line.origins else line.reference] += line.usd6 / USD
+    return sums
+
+
+def unclear_dollars(lines):
+    return [line.usd6 / USD for line in lines if line.certainty is Certainty.UNCLEAR]
 
 
 @pytest.mark.parametrize(
@@ -140,13 +152,18 @@ def test_read_statement__one_credit_note_for_two_clusters__deducts_only_the_kept
     [
         SPLIT + "2026-12-09,INV-1,-100.00,,\n",
         INVOICES + "2026-12-09,CN-1,-100.00,,Refund of INV-1 and INV-2\n",
-        INVOICES + "2026-12-09,INV-1,-100.00 EUR,,\n",
     ],
-    ids=["a split invoice", "two invoices", "euros"],
+    ids=["a split invoice", "two invoices"],
 )
 def test_read_statement__a_filtered_refund_of_an_unknown_part__asks(read_part, text):
-    with pytest.raises(TableUnclear, match="refund=2026-12-09 100"):
-        read_part(text, "cluster=A")
+    lines, _ = read_part(text, "cluster=A")
+
+    assert unclear_dollars(lines) == [-100]
+
+
+def test_read_statement__a_filtered_refund_of_a_kept_line_in_euros__is_refused(read_part):
+    with pytest.raises(TableRefused, match="row 4: it may take back a part of INV-1"):
+        read_part(INVOICES + "2026-12-09,INV-1,-100.00 EUR,,\n", "cluster=A")
 
 
 def test_read_statement__refunds_dropped_by_name__are_not_deducted(read):
@@ -167,38 +184,22 @@ def test_read_statement__money_that_leaves__is_judged_by_its_memo(read, kind, me
 
 @pytest.mark.parametrize("kind", ["Debit", "ACH_DEBIT", "Withdrawal", "Outgoing transfer"])
 @pytest.mark.parametrize(("memo", "usd"), [("ACH RETURN ACME LABS", 300), ("RETOUR 17", 3_300)])
-def test_read_statement__a_return_that_names_no_line__stops_until_it_is_assigned(
-    read, kind, memo, usd
-):
-    text = BANK + f"12/15/2026,INV-73,BOREALIS,6100.00,ACH_CREDIT\n12/20/2026,,{memo},-{usd},{kind}"
+def test_read_statement__a_return_that_names_no_line__is_unclear(read, kind, memo, usd):
+    lines, _ = read(BANK + f"12/20/2026,,{memo},-{usd},{kind}")
 
-    with pytest.raises(TableUnclear) as refusal:
-        read(text)
-    (question,) = refusal.value.questions
-    (setting,) = (text for text in question.settings.values() if text and text.endswith("INV-72"))
-    deducted, _ = read(text, layout=setting)
-    unrelated, _ = read(text, layout=question.settings["none"])
-
-    assert setting in refusal.value.message
-    assert sum(dollars(deducted).values()) == 3_300 + 6_100 - usd
-    assert dollars(unrelated) == {"INV-72": 3_300, "INV-73": 6_100}
+    assert unclear_dollars(lines) == [-usd]
 
 
-def test_read_statement__a_filter_hides_a_return__still_asks(read_part):
-    with pytest.raises(TableUnclear, match="row 3"):
-        read_part(BANK + "12/20/2026,,ACH RETURN,-3300.00,ACH_DEBIT", "Type=ACH_CREDIT")
+def test_read_statement__a_filter_hides_a_return__is_still_unclear(read_part):
+    lines, _ = read_part(BANK + "12/20/2026,,ACH RETURN,-3300.00,ACH_DEBIT", "Type=ACH_CREDIT")
+
+    assert unclear_dollars(lines) == [-3_300]
 
 
-def test_read_statement__a_return_assigned_to_no_line_of_the_file__is_refused(read):
-    with pytest.raises(TableRefused, match="row 3: it cannot be deducted from 'INV-7'"):
-        read(BANK + "12/20/2026,,ACH RETURN,-5,ACH_DEBIT", layout="refund=12/20/2026 5=INV-7")
+def test_read_statement__a_refund_of_a_charge_in_another_file__is_a_credit(read):
+    lines, _ = read(STRIPE.replace("refund,ch_2", "refund,ch_0"))
 
-
-def test_read_statement__a_refund_of_a_charge_in_another_file__only_warns(read):
-    lines, summary = read(STRIPE.replace("refund,ch_2", "refund,ch_0"))
-
-    assert dollars(lines) == {"txn_1": 3_000 - 1_000, "txn_2": 2_000}
-    assert "of ch_0, which is not in this file" in summary.warnings[0]
+    assert dollars(lines) == {"txn_1": 3_000 - 1_000, "txn_2": 2_000, "ch_0": -500}
 
 
 @pytest.mark.parametrize(
@@ -209,75 +210,3 @@ def test_read_statement__a_dispute__is_deducted_unless_it_is_won(read, status, d
     lines, _ = read(DISPUTES.format("500.00", status))
 
     assert dollars(lines)["ch_1"] == 1_500 - 40 - deducted
-
-
-def due(lines, summary, payments, **options):
-    found = compare(lines, payments, summary.withdrawn, skipped=summary.skipped, **options)
-    return found.due
-
-
-def pay(payments, amounts):
-    for line, usd6 in amounts.items():
-        paid = payments.setdefault(line.id, Paid(days=line.days, on_day=TODAY))
-        paid.top_ups_usd6 += usd6 if paid.usd6 else 0
-        paid.usd6 += usd6
-
-
-def without_last_rows(text, count):
-    return "".join(text.splitlines(keepends=True)[:-count])
-
-
-RETURNED = BANK + "12/20/2026,T-9,Refund of INV-72,{},Outgoing transfer\n"
-
-
-@pytest.mark.parametrize(
-    ("text", "as_read_before", "options", "still_due"),
-    [
-        (STRIPE, without_last_rows(STRIPE, 2), {"where": "Description=Rack A"}, 0),
-        (STRIPE, without_last_rows(STRIPE, 2), {"only": "Description=Rack A"}, 0),
-        (
-            STRIPE.replace("-1000", "-3000"),
-            without_last_rows(STRIPE, 2),
-            {"where": "Type=charge"},
-            0,
-        ),
-        (
-            STRIPE.replace("REFUND FOR CHARGE", "Rack A", 1)
-            + "txn_5,refund_failure,ch_1,1000.00,usd,2026-12-16,2026-12-16,\n",
-            STRIPE.replace("REFUND FOR CHARGE", "Rack A", 1),
-            {"where": "Description=Rack A"},
-            1_000,
-        ),
-        (RETURNED.format("-300.00"), BANK, {}, 0),
-        (RETURNED.format("-3300.00"), BANK, {}, 0),
-        (DISPUTES.format("500.00", "won"), DISPUTES.format("500.00", "lost"), {}, 500),
-        (DISPUTES.format("1500.00", "won"), DISPUTES.format("1500.00", "lost"), {}, 1_460),
-        (UNNAMED_DISPUTES.format(500, "won"), UNNAMED_DISPUTES.format(500, "lost"), {}, 500),
-        (UNNAMED_DISPUTES.format(1500, "won"), UNNAMED_DISPUTES.format(1500, "lost"), {}, 1_500),
-    ],
-    ids=[
-        "where",
-        "only",
-        "whole refund",
-        "failed refund",
-        "bank's kind",
-        "whole refund of a bank's kind",
-        "partly disputed",
-        "wholly disputed",
-        "partly disputed, without references",
-        "wholly disputed, without references",
-    ],
-)
-def test_compare__a_file_that_release_0_13_has_paid__pays_no_line_twice(
-    read, text, as_read_before, options, still_due
-):
-    """Release 0.13.0 read `text` as if it were `as_read_before`."""
-    payments = {}
-    pay(payments, {line: line.usd6 for line in read(as_read_before, **options)[0]})
-    lines, summary = read(text, **options)
-
-    topped_up = due(lines, summary, payments, top_up=True)
-    pay(payments, topped_up)
-
-    assert sum(topped_up.values()) == still_due * USD
-    assert due(lines, summary, payments) == due(lines, summary, payments, top_up=True) == {}

@@ -7,7 +7,6 @@ import pytest
 
 from rackstream.base.tables.layout import Layout
 from rackstream.domain.errors import InvalidInput
-from rackstream.domain.revenue.outside_income import line_id
 from rackstream.own.income.statement_file import read_statement
 from rackstream.own.income.statements.choices import Choices, Condition
 from rackstream.own.income.statements.lines import Line, describe_days
@@ -22,7 +21,10 @@ def read(tmp_path):
         (tmp_path / "file").write_text(text, encoding)
         found = Layout.parse(layout), machines, Choices(**choices)
         lines, summary = read_statement(tmp_path / "file", TODAY, *found)
-        assert summary.total_usd6 == sum(line.usd6 for line in lines) + summary.left_out.total()
+        assert (
+            summary.total_usd6
+            == sum(max(line.usd6, 0) for line in lines) + summary.left_out.total()
+        )
         return lines, summary
 
     return read
@@ -56,7 +58,7 @@ def vast(usd_by_day, usd_by_machine):
         "date,amount,reference\n46392.375,1200.50,A-1\n46400,80,17\n",
         TWO_ROW_CSV + "2027-01-13,80,17\nTotal,1360.50,\n",
         "Invoices\n\nInvoice No.;Date;Total\nA-1;05.01.2027;1.200,50 USD\n0017;13.01.2027;80,00\n",
-        'Ref,Date,Amount (USD)\nA-1,1/5/2027,"$1,200.50"\n17.0,1/13/2027,$85\n17,1/14/2027,($5)\n',
+        'Ref,Date,Amount (USD)\nA-1,1/5/2027,"$1,200.50"\n17.0,1/13/2027,$80\n',
         "id,Created date (UTC),Amount,Amount Refunded,Currency,Status\n"
         "A-1,2027-01-05 23:10:00,1200.50,0.00,usd,Paid\n17,2027-01-13 08:00:00,100,20,usd,Paid\n"
         "B,2027-01-14 08:00:00,5.00,0.00,usd,Failed\n",
@@ -75,6 +77,23 @@ def test_read_statement__periods__come_from_the_columns_or_else_end_on_the_rows_
 
     assert describe_days(with_period.days) == "2027-01-01 to 2027-01-31"
     assert describe_days(without_period.days) == "2027-01-01 to 2027-01-30"
+
+
+@pytest.mark.parametrize(
+    ("headings", "cells"),
+    [
+        ("Service Start Date,Service End Date", "2027-01-01,2027-01-31"),
+        ("BillingPeriodStart,BillingPeriodEnd", "2027-01-01T00:00:00Z,2027-02-01T00:00:00Z"),
+        ("service_period_from,service_period_to", "2027-01-01,2027-02-01"),
+        ("Start Date,Service End", "2027-01-01,2027-01-31"),
+        ("Billing period", "2027-01-01 - 2027-01-31"),
+        ("Period", "January 2027"),
+    ],
+)
+def test_read_statement__a_period_under_an_ordinary_heading__is_read(read, headings, cells):
+    (line,), _ = read(f"date,amount,{headings}\n2027-01-05,5,{cells}\n")
+
+    assert describe_days(line.days) == "2027-01-01 to 2027-01-31"
 
 
 @pytest.mark.parametrize(
@@ -149,7 +168,7 @@ def test_read_statement__one_machine_of_a_larger_host__is_read_from_single_days(
     assert line.usd6 == 5 * USD
 
 
-def test_read_statement__penalties_at_vast__lower_their_own_day_only(read):
+def test_read_statement__penalties_at_vast__lower_their_day_or_become_a_credit(read):
     export = json.loads(
         vast(usd_by_day={20_800: 10, 20_801: 10, 20_802: 10}, usd_by_machine={1: 30})
     )
@@ -157,11 +176,9 @@ def test_read_statement__penalties_at_vast__lower_their_own_day_only(read):
         day["sla_earn"] = adjustment_usd
     export["per_machine"][0]["sla_earn"] = 1 - 4 - 12
 
-    lines, summary = read(json.dumps(export))
+    lines, _ = read(json.dumps(export))
 
-    # The third day comes to 10 - 12 dollars, so it gives a warning instead of a line.
-    assert [line.usd6 for line in lines] == [(10 + 1) * USD, (10 - 4) * USD]
-    assert "exceed the earnings by $2.00" in summary.warnings[0]
+    assert [line.usd6 / USD for line in lines] == [10 + 1, 10 - 4, 10 - 12]
 
 
 def test_read_statement__a_total_at_vast__is_compared_and_not_added(read):
@@ -218,7 +235,7 @@ def table(header, *rows):
         table("Amount,Text", "4,Rent", "5,Rent", "9,Total January"),
         table("Amount,Name", "4.5,Acme", "4.5,Total Gas"),
         table("Amount", "4", "5") + "2027-01-31,Total January,9\n",
-        table("Amount", "12", "70") + "2027-01-06,R-0,-3\n2027-01-07,R-1,-99\n",
+        table("Amount", "12", "70") + "2027-01-06,R-0,($3)\n2027-01-07,R-1,-70\n",
         table("Amount", "9") + "2027-01-05,r-0,9\n",
     ],
 )
@@ -281,11 +298,10 @@ API = '{"id": "a", "amount": 900, "currency": "usd", "created": 1799150000}'
         (table("Amount,Status", "9,Paid", "5,Held"), "'Held' in row 3", where("Status!=Held")),
         (table("Amount,Voided", "9,", "5,2027-01-06"), "'2027-01-06' in row 3", where("Voided=")),
         (table("Amount,From,To", "9,Al,Us", "5,Us,Bo"), "'Us' in row 3", where("From!=Us")),
-        (table("Amount", "11", "-2"), "2027-01-05 2=R-0", {"layout": "refund=2027-01-05 2=R-0"}),
         (
-            table("Amount,Memo", "9,Alder", "-2,Alder"),
-            "row 3",
-            {"layout": "refund=2027-01-05 2=none"},
+            table("Amount,Subscription End", "9,2027-12-31"),
+            "until=COLUMN",
+            {"layout": "until=Subscription End"},
         ),
         (table("Amount,Ccy", "9,USD", "70,TRY"), "--where 'Ccy!=TRY'", where("Ccy!=TRY")),
         (table("Amount (actual)", "9"), "'amount=#3 (USD)'", {"layout": "amount=#3 (USD)"}),
@@ -360,7 +376,7 @@ def test_read_statement__a_code_page_in_names__gives_the_lines_that_0_14_paid(re
 
     lines, _ = read(f"Date,Reference,From,Description,Amount\n{rows}", "cp1252")
 
-    assert [line.id for line in lines] == [line_id("2027-01-05/80.00/1"), line_id("A-1")]
+    assert [line.reference for line in lines] == ["2027-01-05/80.00/1", "A-1"]
 
 
 @pytest.mark.parametrize(

@@ -7,13 +7,11 @@ from itertools import accumulate
 import pytest
 
 from rackstream.base.tables.layout import Layout
-from rackstream.base.tables.questions import TableUnclear
-from rackstream.domain.errors import Conflict, InvalidInput
+from rackstream.domain.errors import InvalidInput
 from rackstream.domain.formatting import CENT, price
 from rackstream.own.income.statement_file import read_statement
 from rackstream.own.income.statements.choices import Choices, Condition
-from rackstream.own.income.statements.comparison import compare
-from rackstream.own.income.statements.lines import Paid
+from tests.support.features.books import Books
 from tests.support.search import seeds
 
 TODAY = 20_830
@@ -124,13 +122,9 @@ class RandomExport:
 
 def sum_of(path, layout, **options):
     """Read an export whose outgoing rows are all expenses, and say so if that is asked."""
-    try:
-        lines, _ = read_statement(path, TODAY, layout, **options)
-    except TableUnclear as unclear:
-        answers = [question.settings["none"] for question in unclear.questions]
-        layout = Layout.parse(",".join([layout.text, *answers]).strip(","))
-        lines, _ = read_statement(path, TODAY, layout, **options)
-    return sum(line.usd6 for line in lines)
+    books = Books()
+    books.book(*read_statement(path, TODAY, layout, **options), answer=False)
+    return books.cash_usd6
 
 
 @pytest.mark.property
@@ -175,7 +169,7 @@ class GrowingLedger:
         self.path = path
         self.fee_percent = rng.choice([0, 0, 3])
         self.rows = []
-        self.payments = {}
+        self.books = Books()
 
     def grow(self):
         rng = self.rng
@@ -184,37 +178,27 @@ class GrowingLedger:
             self.rows.append((rng.randint(1, 2), rng.randint(1, 4)))
         rng.shuffle(self.rows)
 
-    def pay(self, top_up):
+    def pay(self):
+        """A row that has vanished has grown, so its change is confirmed."""
         rows = [f"2026-11-0{day},{usd},{usd * self.fee_percent / 100}" for day, usd in self.rows]
         self.path.write_text("\n".join(["Date,Amount,Fee", *rows]))
-        lines, summary = read_statement(self.path, TODAY)
-        found = compare(lines, self.payments, summary.withdrawn, top_up=top_up)
-        for line, usd6 in found.due.items():
-            paid = self.payments.setdefault(line.id, Paid(days=line.days))
-            paid.top_ups_usd6 += usd6 if paid.usd6 else 0
-            paid.usd6 += usd6
-        return found
+        return self.books.book(*read_statement(self.path, TODAY), answer=True)
 
     @property
     def unpaid_usd6(self):
         held = sum(usd for _, usd in self.rows) * (100 - self.fee_percent) * CENT
-        return held - sum(paid.usd6 for paid in self.payments.values())
+        return held - self.books.cash_usd6
 
 
 @pytest.mark.property
 @pytest.mark.parametrize("seed", seeds(1, deep=50))
-def test_compare__exports_of_a_growing_ledger__never_pay_more_than_it_holds(tmp_path, seed):
+def test_find_due__exports_of_a_growing_ledger__never_pay_more_than_it_holds(tmp_path, seed):
     rng = random.Random(seed)
     for _ in range(8):
         ledger = GrowingLedger(rng, tmp_path / "export.csv")
         for _ in range(6):
             ledger.grow()
-            try:
-                ledger.pay(top_up=False)
-            except Conflict:
-                ledger.pay(top_up=True)
+            ledger.pay()
             assert ledger.unpaid_usd6 == 0
-        again = ledger.pay(top_up=True)
-        assert again.due == {}
-        assert again.changed == []
-        assert again.warnings == again.doubts == []
+        again = ledger.pay()
+        assert again.changes == again.questions == again.warnings == []

@@ -13,6 +13,7 @@ from tests.support.contracts.scenario import SHARE, USD, travel_to
 from tests.support.features.owners import days_later
 
 COMMAND_PAIRS = list(product(["pay", "prepay", "import"], repeat=2))
+MIXED_PAIRS = [pair for pair in COMMAND_PAIRS if pair.count("import") == 1]
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -36,15 +37,15 @@ def send_9000_usd(terminal, system, operator, tmp_path):
             options += " --days 30"
         if verb == "import":
             row = {"date": utc(chain.pending_timestamp)[:10], "amount": "9000.00"}
-            row |= {"reference": reference} if reference else {}
+            row["reference"] = reference
             options = tmp_path / "bank.csv"
             options.write_text(f"{','.join(row)}\n{','.join(row.values())}\n")
         if confirms:
-            options = f"{options} {'--expect 9000' if verb == 'import' else '--again'}"
+            options = f"{options} {f'--new {reference}' if verb == 'import' else '--again'}"
         before = system.stablecoin.balanceOf(operator)
         result = terminal.run(f"income {verb} {cluster} {options}", operator)
         if system.stablecoin.balanceOf(operator) == before:
-            assert not result.exit_code or re.search("--new|--again|--expect", result.stderr)
+            assert not result.exit_code or re.search("--new|--again", result.stderr)
             return "stopped" if result.exit_code else "skipped"
         return "paid"
 
@@ -58,7 +59,9 @@ def test_wire__with_references__is_skipped_or_stopped_but_an_instalment_is_not(
     """FT27001X is the bank's name for the payment of INV-7. INV-8 is next month's instalment."""
     assert send_9000_usd(first, reference="INV-7") == "paid"
     assert send_9000_usd(second, reference="INV-7") == "skipped"
-    assert send_9000_usd(second, reference="FT27001X") == "stopped"
+    # An import and a payment by hand may name one wire differently.
+    is_doubted = (first == "import") != (second == "import")
+    assert send_9000_usd(second, reference="FT27001X") == ("stopped" if is_doubted else "paid")
     days_later(30)
     assert send_9000_usd(second, reference="INV-8") == "paid"
 
@@ -73,27 +76,13 @@ def test_wire__without_a_reference__is_not_repeated_silently_within_a_month(
     assert send_9000_usd(second, reference="") == "paid"
 
 
-@pytest.mark.parametrize(("first", "second"), COMMAND_PAIRS)
+@pytest.mark.parametrize(("first", "second"), MIXED_PAIRS)
 def test_wire__within_the_clearing_days__stops_until_it_is_confirmed(send_9000_usd, first, second):
     """One payment is entered by its invoice number, and then by the bank's."""
     send_9000_usd(first, reference="INV-7")
     days_later(3)
     assert send_9000_usd(second, reference="FT27001X") == "stopped"
     assert send_9000_usd(second, reference="FT27001X", confirms=True) == "paid"
-
-
-@pytest.mark.parametrize("verb", ["pay", "import"])
-@pytest.mark.parametrize(("days_apart", "second"), [(7, "paid"), (1, "stopped")])
-def test_wire__equal_instalments__stay_quiet_once_they_are_regular(
-    send_9000_usd, verb, days_apart, second
-):
-    outcomes = []
-    for number in range(4):
-        outcomes.append(send_9000_usd(verb, reference=f"INV-{number}"))
-        send_9000_usd(verb, reference=f"INV-{number}", confirms=True)
-        days_later(days_apart)
-
-    assert outcomes == ["paid", second, "paid", "paid"]
 
 
 def test_pay__another_account_has_paid_the_amount__stops_only_an_officer(

@@ -56,7 +56,8 @@ def usd_paid_by_import(terminal, income_cluster, operator, tmp_path):
     def send(text, options):
         (tmp_path / "file").write_text(text.format(day=day))
         before = income_cluster.state.received
-        terminal.ok(f"income import 1 {tmp_path / 'file'} {options}", operator)
+        result = terminal.run(f"income import 1 {tmp_path / 'file'} {options}", operator)
+        assert not result.exit_code or "Is this file other money?" in result.stderr, result.stderr
         return (income_cluster.state.received - before) / USD
 
     return send
@@ -129,9 +130,8 @@ def test_import__another_model_and_a_top_up__count_each_token_once(usd_paid_by_i
 
     assert usd_paid_by_import(REQUEST_LOG, "--sales --model llama") == 3
     assert usd_paid_by_import(REQUEST_LOG, "--sales --model qwen") == 2
+    assert usd_paid_by_import(grown, "--sales") == 1
     assert usd_paid_by_import(grown, "--sales") == 0
-    assert usd_paid_by_import(grown, "--sales --top-up") == 1
-    assert usd_paid_by_import(grown, "--sales --top-up") == 0
     assert sold(terminal) == [
         Sale("invoice", model="llama", input_tokens=40, usd=4),
         Sale("invoice", model="qwen", input_tokens=20, usd=2),
@@ -144,7 +144,7 @@ def test_import__a_day_in_two_logs__is_paid_in_full(usd_paid_by_import, tmp_path
     evening.write_text(f"{LOG}c,7,70,7,{days_ago(2)} 23:00:00,llama,\n")
 
     assert usd_paid_by_import(REQUEST_LOG, "--sales") == 5
-    assert usd_paid_by_import(REQUEST_LOG, f"{evening} --sales --top-up") == 7
+    assert usd_paid_by_import(REQUEST_LOG, f"{evening} --sales") == 7
 
 
 def test_import__days_before_the_cluster_was_live__need_the_expected_sum(
@@ -157,20 +157,6 @@ def test_import__days_before_the_cluster_was_live__need_the_expected_sum(
 
     assert "after the days of 1 line" in refusal
     assert usd_paid_by_import(text, "--expect 69") == 60 + 9
-
-
-def test_import__another_source_for_a_day__shows_what_was_paid(
-    usd_paid_by_import, terminal, operator, tmp_path
-):
-    """The invoice paid $60 for 30 days, or $2 a day."""
-    usd_paid_by_import("date,amount,reference\n{day},60,INV-1\n", "--days 30")
-    bank = tmp_path / "bank.csv"
-    bank.write_text(f"date,amount,reference\n{days_ago(5)},9,B-1\n")
-
-    result = terminal.run(f"income import 1 {bank}", operator)
-
-    assert "have already paid $2.00 for the same days" in result.stderr
-    assert "$9.00 paid to cluster 1" in result.stdout
 
 
 @pytest.fixture

@@ -5,7 +5,7 @@ account may import a cluster's statements. Each payment's nonce is fixed in adva
 which an interrupted import's payments may still wait are used up first.
 """
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from typing import Final
@@ -18,8 +18,8 @@ from rackstream.chain.platform import Platform
 from rackstream.chain.sending.plans import MAX_PENDING
 from rackstream.chain.views import IncomeKind
 from rackstream.domain.errors import Conflict, EventsUnavailable
-from rackstream.domain.formatting import CENT, abridged, counted, price
-from rackstream.domain.revenue.outside_income import pack_line_id, payment_id
+from rackstream.domain.formatting import CENT, counted, price, signed_price
+from rackstream.domain.revenue.outside_income import line_id, pack_line_id, payment_id
 from rackstream.domain.revenue.stream.stream_days import span_of
 from rackstream.domain.signing.codec import reference_of, to_hex
 from rackstream.domain.telemetry.epochs import epoch_at
@@ -28,10 +28,11 @@ from rackstream.domain.types import Address
 from rackstream.own.clusters.gpu_models import find_gpu_model
 from rackstream.own.income.advance_payments import Payment, require_no_advance
 from rackstream.own.income.direct_payments import DirectPayments, stream_terms
+from rackstream.own.income.ledger.bookings import Transfer
+from rackstream.own.income.ledger.entries import Ledger, read_ledger
 from rackstream.own.income.one_offs import is_windfall, require_lenders_first
 from rackstream.own.income.plans.keep_back import approvals_of_split, plan_keep_back
 from rackstream.own.income.plans.waterfall import note_warnings
-from rackstream.own.income.references import read_payments
 from rackstream.own.income.statements.lines import Line, describe_day, describe_days
 from rackstream.own.platform.reader import members_of
 
@@ -41,7 +42,6 @@ _RENT_FACTOR: Final = 3
 _UNKNOWN_RENT_CENTS: Final = 500
 _MIN_DAYS: Final = 31
 _LARGEST_LINES: Final = 5
-_NAMED_LINES: Final = 20
 
 _SALES_TERMS: Final = (
     "Each line’s model, requests and tokens become public too.",
@@ -83,31 +83,33 @@ async def plan_import(
     platform: Platform,
     sender: Address,
     cluster_id: int,
-    due: dict[Line, int],
+    transfers: Sequence[Transfer],
     nonce: int | None = None,
 ) -> Plan:
-    """Plan one payment for each line. Raises InsufficientFunds, or Conflict for an advance, or for
+    """Plan each transfer's payment. Raises InsufficientFunds, or Conflict for an advance, or for
     a windfall that would pass a lender by.
 
     The caller must read the sender's next `nonce` first, and the past payments afterwards. If
     another import runs at the same time, the nonces then collide and no line is paid twice.
     """
-    if not due:
+    if not transfers:
         return Plan(note="nothing sent: the statement has no new line")
     # A top-up cannot be prepaid: its reference is used. A later import sees a prepaid line as paid.
-    new = (line for line, usd6 in due.items() if usd6 == line.usd6)
+    new = (line for (line, _, usd6), _, _ in transfers if 0 < usd6 == line.usd6)
     await require_no_advance(
         platform, cluster_id, (Payment(line.usd6, line.days, _reference_of(line)) for line in new)
     )
+    due = {change.line: cash_usd6 for change, cash_usd6, _ in transfers if change.usd6 > 0}
     stated = _stated_days(due)
     await _require_no_windfall(platform, cluster_id, due, stated)
-    amounts = {_packed(line): usd6 for line, usd6 in due.items()}
+    amounts = {transfer.reference: transfer.cash_usd6 for transfer in transfers}
     kept = await plan_keep_back(platform, sender, cluster_id, amounts, span_of(stated.values()))
-    total = sum(due.values())
+    total = sum(amounts.values())
     terms = [
-        f"Your account pays {price(total)} for {counted(len(due), 'line')} to cluster {cluster_id}."
-        " That cannot be taken back.",
+        f"Your account pays {price(total)} for {counted(len(transfers), 'line')} to cluster"
+        f" {cluster_id}. That cannot be taken back.",
         "Each line’s amount and days become public, and a hash of its reference.",
+        *_credit_terms(transfers),
         *kept.terms,
     ]
     if any(line.note for line in due):
@@ -117,7 +119,8 @@ async def plan_import(
     day_counts = _day_counts(direct, due, stated)
     terms += stream_terms(platform, *day_counts.values())
     payments = (
-        _payment(direct, line, kept.rests_usd6[_packed(line)], day_counts[line]) for line in due
+        _payment(direct, each, kept.rests_usd6[each.reference], day_counts.get(each.change.line, 1))
+        for each in transfers
     )
     # An interrupted import can leave payments waiting behind a lost transaction. The first step
     # would release them, so it must not be a payment itself.
@@ -127,7 +130,7 @@ async def plan_import(
     steps = [*(approvals or [await _same_approval(platform, sender)]), *kept.steps, *payments]
     if nonce is not None:
         steps = [replace(step, nonce=number) for number, step in enumerate(steps, nonce)]
-    return Plan(steps, terms, summary=Summary("Pay", "", total, _largest(due), cluster_id))
+    return Plan(steps, terms, summary=Summary("Pay", "", total, _largest(transfers), cluster_id))
 
 
 def _stated_days(lines: Collection[Line]) -> dict[Line, range]:
@@ -150,8 +153,14 @@ async def _require_no_windfall(
         await require_lenders_first(platform, cluster_id, due[line], cause=cause)
 
 
-def _packed(line: Line) -> bytes:
-    return pack_line_id(line.id, line.days)
+def _credit_terms(transfers: Sequence[Transfer]) -> list[str]:
+    credits_usd6 = [-each.change.usd6 for each in transfers if each.change.usd6 < 0]
+    if not credits_usd6:
+        return []
+    return [
+        f"{price(sum(credits_usd6))} of credits is deducted from this and later imports, and"
+        " holders see it. Each credit moves a cent, which is deducted too."
+    ]
 
 
 def _day_counts(
@@ -162,56 +171,47 @@ def _day_counts(
     return {line: direct.day_count(stated.get(line), span) for line in due}
 
 
-def _payment(direct: DirectPayments, line: Line, usd6: int, day_count: int) -> Step:
+def _payment(direct: DirectPayments, transfer: Transfer, usd6: int, day_count: int) -> Step:
+    line, _, booked_usd6 = transfer.change
+    name = f"{line.reference} ({describe_days(line.days)})"
+    text = f"Pay {price(usd6)} for {name}."
+    if booked_usd6 != transfer.cash_usd6:
+        text = f"Book {signed_price(booked_usd6)} for {name}, and pay {price(usd6)}."
     return direct.step(
-        usd6,
-        IncomeKind.OTHER,
-        _packed(line),
-        day_count=day_count,
-        text=f"Pay {price(usd6)} for {line.reference} ({describe_days(line.days)}).",
-        note=line.note,
+        usd6, IncomeKind.OTHER, transfer.reference, day_count=day_count, text=text, note=line.note
     )
 
 
-def _largest(due: dict[Line, int]) -> list[tuple[str, str]]:
-    """List the largest payments in the file's own words, and the sum of the others."""
-    lines = sorted(due, key=lambda line: -due[line])
+def _largest(transfers: Sequence[Transfer]) -> list[tuple[str, str]]:
+    """List the largest changes in the file's own words, and the sum of the others."""
+    changes = sorted((each.change for each in transfers), key=lambda change: -abs(change.usd6))
     facts = []
-    for line in lines[:_LARGEST_LINES]:
-        top_up = f" (top-up to {price(line.usd6)})" if due[line] < line.usd6 else ""
-        facts.append((line.label, price(due[line]) + top_up))
-    if others := lines[_LARGEST_LINES:]:
-        facts.append((counted(len(others), "other line"), price(sum(due[line] for line in others))))
+    for line, _, usd6 in changes[:_LARGEST_LINES]:
+        total = f" (now {signed_price(line.usd6)})" if usd6 != line.usd6 else ""
+        facts.append((line.label, signed_price(usd6) + total))
+    if others := [change.usd6 for change in changes[_LARGEST_LINES:]]:
+        facts.append((counted(len(others), "other line"), signed_price(sum(others))))
+    if carried_usd6 := sum(each.cash_usd6 - each.change.usd6 for each in transfers):
+        label = "Credit left for later imports" if carried_usd6 > 0 else "Earlier credit"
+        facts.append((label, signed_price(carried_usd6)))
     return facts
 
 
-async def require_unpaid_elsewhere(
-    platform: Platform, sender: Address, cluster_id: int, lines: Collection[Line]
-) -> list[Risk]:
-    """Raise Conflict if another cluster of the sender was paid one of these lines. Return a risk
-    for each cluster that cannot be checked."""
+async def read_other_ledgers(
+    platform: Platform, sender: Address, cluster_id: int
+) -> tuple[dict[int, Ledger], list[Risk]]:
+    """Read the ledgers of the sender's other clusters, and a risk for each that cannot be read."""
+    ledgers = {}
     unchecked = []
-    for other in await _other_clusters(platform, sender, cluster_id) if lines else ():
+    for other in await _other_clusters(platform, sender, cluster_id):
         try:
-            payments = await read_payments(platform, other, [])
+            ledgers[other] = await read_ledger(platform, other, sender)
         except MissingEvents, EventsUnavailable:
             text = (
                 f"the node lacks past events, so cluster {other} was not checked for these lines."
             )
             unchecked.append(ordinary_risk(text))
-            continue
-        paid = {(key, payment.usd6) for key, payment in payments.items()}
-        if same := [line for line in lines if (line.id, line.usd6) in paid]:
-            options = abridged([f"--new {line.reference!r}" for line in same], _NAMED_LINES)
-            # Sales have no references of their own.
-            override = "--separate-income" if same[0].note else " ".join(options)
-            raise Conflict(
-                f"cluster {other} was already paid {len(same):,} of these lines"
-                f" ({price(sum(line.usd6 for line in same))}). Select this cluster's rows with"
-                f" --where. If each cluster has earned these amounts, add {override}",
-                value=same[0].reference,
-            )
-    return unchecked
+    return ledgers, unchecked
 
 
 async def _other_clusters(platform: Platform, sender: Address, cluster_id: int) -> list[int]:
@@ -230,9 +230,9 @@ async def _other_clusters(platform: Platform, sender: Address, cluster_id: int) 
 def _reference_of(line: Line) -> str:
     """Return a value of `--ref` that names this line: its own text if possible, or else hex."""
     with suppress(ValueError):
-        if payment_id(reference_of(line.reference)) == line.id:
+        if payment_id(reference_of(line.reference)) == line_id(line.reference):
             return line.reference
-    return to_hex(_packed(line))
+    return to_hex(pack_line_id(line_id(line.reference), line.days))
 
 
 async def find_implausible(platform: Platform, cluster_id: int, due: dict[Line, int]) -> list[str]:

@@ -43,6 +43,8 @@ class Choices:
     Attributes:
         days: The number of days covered by a row that states no period. They end on the row's date.
         verdicts: Maps a cell's text, in lower case, to whether rows with that text count as income.
+        source: The name of the file's source. By default, that is its format or its columns.
+        accepted: The saved `ignore=` settings, by the source's id in hex.
         adds_instalments: Whether to add up rows that have the same reference.
     """
 
@@ -50,6 +52,8 @@ class Choices:
     verdicts: Mapping[str, bool] = field(default_factory=dict)
     adds_instalments: bool = False
     conditions: Sequence[Condition] = ()
+    source: str = ""
+    accepted: Mapping[str, Sequence[str]] = field(default_factory=dict)
 
 
 NO_CHOICES: Final = Choices()

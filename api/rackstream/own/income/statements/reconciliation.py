@@ -9,17 +9,17 @@ import re
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from functools import cached_property, partial, reduce
+from functools import cached_property, partial
 from typing import Final
 
-from rackstream.base.tables.harmless import Content, content_of
+from rackstream.base.tables.harmless import Content, content_of, is_figure, spoken
 from rackstream.base.tables.header import shown
 from rackstream.base.tables.layout import Layout
-from rackstream.base.tables.questions import TableUnclear, joined
+from rackstream.base.tables.questions import TableUnclear
 from rackstream.base.tables.rows import Rows
 from rackstream.base.tables.unread import UnreadColumns
 from rackstream.domain.errors import TableRefused
-from rackstream.domain.formatting import CENT, abridged, counted, price
+from rackstream.domain.formatting import CENT, abridged, counted, price, signed_price
 from rackstream.own.income.statements.balance import Balance
 from rackstream.own.income.statements.choices import Choices, Condition
 from rackstream.own.income.statements.currencies import DOLLAR, require_dollar_cells
@@ -47,6 +47,9 @@ _MEASURE: Final = re.compile(
     r"( (in|out|used|usd))?$|\bper\b"
 )
 """Matches the headings of counts, rates and invoice items, whose sum says nothing about income."""
+
+_PERIOD: Final = re.compile(r"\b(period|start|begin|end|until|through|\w+ (from|to))\b")
+"""Matches the heading of dates that may say which days a row pays for."""
 
 _MONEY: Final = re.compile(r"amount|total|gross|brutto|net|cost|spend|discount|usd")
 _ACCOUNT: Final = (
@@ -102,7 +105,7 @@ class Reconciliation:
     choices: Choices
     summary: Summary
 
-    def check(self, unclear_refunds: TableUnclear | None) -> None:
+    def check(self) -> None:
         """Raise TableRefused if the file contradicts the sum, or else if it leaves a question."""
         if not self.paid:
             return
@@ -112,8 +115,8 @@ class Reconciliation:
         self._compare_totals()
         self._find_transfers()
         unread = self._unread_values({name: self._judge_numbers(name) for name in self.numbers})
-        if doubts := [doubt for doubt in (unclear_refunds, unread) if doubt]:
-            raise reduce(joined, doubts)
+        if unread:
+            raise unread
         self._show_groups()
 
     @property
@@ -229,7 +232,7 @@ class Reconciliation:
     def _explain_total(self, total: Entry, rows_usd6: int) -> None:
         """Refuse the file if its last total omits or subtracts one group of paid rows."""
         stated = total.sign * self.amounts[total.row]
-        amounts = (f"{'-' * (usd6 < 0)}{price(abs(usd6))}" for usd6 in (stated, rows_usd6))
+        amounts = map(signed_price, (stated, rows_usd6))
         fault = "the total is {}, but the rows above add up to {}".format(*amounts)
         explanations = [
             Condition(name, text, keeps=False)
@@ -297,6 +300,11 @@ class Reconciliation:
             other_way += (
                 ". To deduct a column, add fee=, tax=, refunded= or open=COLUMN to --layout"
             )
+        if any(_PERIOD.search(spoken(name)) for name in self._paid_rows[0].unread):
+            other_way += (
+                ". If columns state the days that a row pays for, add from=COLUMN,until=COLUMN to"
+                " --layout"
+            )
         keep, drop = (partial(_where, keeps=keeps) for keeps in (True, False))
         return unread.refusal(other_way, keep=keep, drop=drop)
 
@@ -333,6 +341,8 @@ class Reconciliation:
             return False
         if self._is_own(name):
             return True
+        if text and _PERIOD.search(spoken(name)) and is_figure(text):
+            return False
         if name in self.numbers and not self.numbers[name].get(entry.row):
             return bool(by_sum or _DEDUCTION.search(column)) or None
         # Even a description may not say just "Refund".

@@ -1,6 +1,5 @@
 """Adds up LiteLLM's files to one line for each finished day and model. Days are in UTC."""
 
-import re
 from collections import Counter, defaultdict
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
@@ -13,7 +12,7 @@ from rackstream.base.tables.header import shown
 from rackstream.base.tables.layout import NO_LAYOUT, Layout
 from rackstream.domain.errors import InvalidInput, Malformed, TableRefused
 from rackstream.domain.formatting import abridged, price, utc
-from rackstream.domain.revenue.outside_income import sales_line_id
+from rackstream.domain.revenue.outside_income import SALES, sales_row_id
 from rackstream.domain.revenue.sale_note import SaleNote
 from rackstream.own.income.statements.choices import Condition
 from rackstream.own.income.statements.lines import Line, Summary, dated
@@ -27,7 +26,6 @@ _ALL_MODELS: Final = "various models"
 
 _DAY_MINUTES: Final = 24 * 60
 _USUAL_PAUSE_MINUTES: Final = 15
-_CUSTOMER: Final = re.compile(r"key|team|user|customer|organi[sz]ation|tag", re.IGNORECASE)
 _SHOWN_NAMES: Final = 10
 
 
@@ -65,9 +63,7 @@ def read_sales(
                 raise
             message = f"{path}: {error.message}"
             raise TableRefused(message, value=error.value, limit=error.limit) from None
-    summary = sales.summary()
-    summary.selects_customers = any(_CUSTOMER.search(each.column) for each in conditions)
-    return sales.lines(), summary
+    return sales.lines(), sales.summary()
 
 
 class _Sales:
@@ -116,7 +112,7 @@ class _Sales:
         ]
 
     def summary(self) -> Summary:
-        summary = Summary(" and ".join(dict.fromkeys(file.format for file in self._files)))
+        summary = Summary(" and ".join(dict.fromkeys(file.format for file in self._files)), SALES)
         for file in self._files:
             summary.columns |= file.columns
             summary.notes += file.notes()
@@ -129,7 +125,7 @@ class _Sales:
         summary.total_usd6 = summary.left_out.total()
         for (day, model), usage in self._usage.items():
             summary.total_usd6 += _usd6_down(usage.dollars)
-            key = sales_line_id(dated(model, day))
+            key = sales_row_id(dated(model, day))
             summary.unfiltered_sales[key] = _usd6_down(usage.dollars + usage.filtered_dollars)
         self._describe_models(summary)
         self._describe_servers(summary)

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from rackstream.domain.attestation.promise import name_with_pdi
 from rackstream.domain.formatting import UNIT
+from rackstream.domain.revenue.outside_income import row_id, source_id
 from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.domain.types import DAY_SECONDS, YEAR_SECONDS, ClusterId
 from rackstream.finance.offerings import plans as offerings
@@ -23,6 +24,7 @@ from rackstream.own.clusters.offering_terms import (
     SaleTerms,
 )
 from rackstream.own.clusters.plans import add_related_party
+from rackstream.own.income.ledger.bookings import Change, transfers
 from rackstream.own.income.plans.imports import plan_import
 from rackstream.own.income.statements.lines import Line
 from rackstream.simulate.localnet import dev_accounts
@@ -136,7 +138,9 @@ async def open_second(actors: Actors, state: Path, anchor_ms: int) -> ClusterId:
     today = anchor_ms // 1_000 // DAY_SECONDS
     line = Line("marketplace payout 1", range(today, today + 2), _OUTSIDE_USD6)
     await actors.fund(operator, line.usd6)
-    await actors.run(operator, plan_import, cluster_id, {line: line.usd6})
+    change = Change(line, row_id(line.reference), line.usd6)
+    payments = list(transfers([change], source_id("marketplace"), credit_usd6=0))
+    await actors.run(operator, plan_import, cluster_id, payments)
     return cluster_id
 
 

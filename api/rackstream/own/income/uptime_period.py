@@ -1,7 +1,6 @@
 """Narrows the result of `uptime` to a period, and prints that period instead of the last hours."""
 
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import replace
 from itertools import groupby
 from typing import Any, Final
 
@@ -14,7 +13,6 @@ from rackstream.domain.telemetry.epochs import epoch_start
 from rackstream.domain.types import EPOCH_SECONDS, UINT32_MAX
 from rackstream.kit.cli.parts import Part
 from rackstream.kit.cli.tables import numbers, table_of
-from rackstream.library.results import Printout
 
 _MAX_ROWS: Final = 124
 
@@ -36,20 +34,22 @@ def epochs_between(start: int | None, end: int | None) -> range | None:
     return range(-(-start // EPOCH_SECONDS), -(-end // EPOCH_SECONDS))
 
 
-def narrowed(printout: Printout, epochs: range) -> Printout:
-    hours = [hour for hour in printout.document["hours"] if hour["epoch"] in epochs]
-    waiting = [hour for hour in printout.document["waitingHours"] if hour["epoch"] in epochs]
+def narrowed(whole: Mapping[str, Any], epochs: range) -> tuple[dict[str, Any], list[Part]]:
+    """Return the period's document, and its tables."""
+    hours = [hour for hour in whole["hours"] if hour["epoch"] in epochs]
+    waiting = [hour for hour in whole["waitingHours"] if hour["epoch"] in epochs]
     total = _sum_of(hours)
-    document = printout.document | {
+    document = {
+        **whole,
         "hours": hours,
         "waitingHours": waiting,
         "uptimeBps": total.availability_bps,
         "utilisationBps": total.utilisation_bps,
     }
-    parts = [_table(hours) if hours else "This period has no final hours."]
+    parts: list[Part] = [_table(hours) if hours else "This period has no final hours."]
     if waiting:
         parts.append(f"Not final yet, and left out: {counted(len(waiting), 'hour')}.")
-    return replace(printout, document=document, parts=parts)
+    return document, parts
 
 
 def _table(newest_first: Sequence[_Hour]) -> Part:
