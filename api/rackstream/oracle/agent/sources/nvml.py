@@ -74,6 +74,7 @@ class _Gpu:
         self._links_seconds = links_seconds
         self._links_read_at: float | None = None
         self._needs_reset = False
+        self._unsupported: set[tuple[Callable[..., Any], str]] = set()
 
     def read(self) -> Reading | None:
         """Read the GPU, or return None if this container may not use it. Raises NVMLError."""
@@ -167,9 +168,16 @@ class _Gpu:
         return True
 
     def _ask(self, function: Callable[..., Any], *arguments: object) -> Any:
-        """Query an optional value. Returns None if this GPU does not have it."""
+        """Query an optional value. Returns None if this GPU does not have it. An unsupported query
+        is not repeated, because each one can add a line to the log of a virtual GPU's host."""
+        query = function, repr(arguments)
+        if query in self._unsupported:
+            return None
         try:
             return function(self._handle, *arguments)
+        except self._nvml.NVMLError_NotSupported:
+            self._unsupported.add(query)
+            return None
         except self._nvml.NVMLError as error:
             self._needs_reset |= error.value == _RESET_REQUIRED
             return None
