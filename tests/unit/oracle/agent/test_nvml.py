@@ -302,3 +302,14 @@ async def test_read__version_mismatch__ends_only_an_agent_that_has_the_old_libra
         await running.read()
     with pytest.raises(SourceUnavailable, match="mismatch"):
         await NvmlMeter(nvml).read()
+
+
+async def test_read__an_unsupported_query__is_made_once():
+    nvml = NvmlStandIn(Gpu("GPU-a", failed_remapping=None))
+    nvml.nvmlDeviceGetRemappedRows = Mock(wraps=nvml.nvmlDeviceGetRemappedRows)
+    meter = NvmlMeter(nvml)
+
+    for _ in range(3):
+        await meter.read()
+
+    assert nvml.nvmlDeviceGetRemappedRows.call_count == 1
