@@ -35,9 +35,9 @@ _INCOME_NOTE: Final = (
 _CLUSTER_NOTE: Final = (
     "Uptime is the part of the GPUs’ time in which they were available, and utilisation the part in"
     " which they were busy. Revenue counts when it is paid in, and costs when they are deducted"
-    " from it. So a month’s work can appear in a later month. Running costs go to the operator, and"
-    " the reserve is kept to replace hardware. Average shares are weighted by the income that"
-    " streamed while they were held."
+    " from it. Earned revenue counts for the days that its payment states. Running costs go to the"
+    " operator, and the reserve is kept to replace hardware. Average shares are weighted by the"
+    " income that streamed while they were held."
 )
 
 

@@ -85,6 +85,23 @@ def test_find_due__the_wire_of_an_invoice__asks_once_for_each_payer(send):
     assert send(BANK, "2026-04-05,Transfer from BRUMIR April 93,70") == 70
 
 
+def test_find_due__an_accepted_payer_starts_to_get_invoices__asks_again(send):
+    invoices = f"{INVOICES},Customer"
+    send(invoices, "INV-1,2026-01-05,4000,Brumir")
+    send(BANK, "2026-01-06,WIRE KELVAN LABS,70", answer=True)
+
+    assert send(BANK, "2026-02-06,ACH CREDIT KELVAN LABS AP TRACE 881,70") == 70
+    assert send(invoices, "INV-2,2026-03-03,90,Kelvan Labs LLC") == 90
+    assert send(BANK, "2026-03-04,WIRE KELVAN LABS,90") == Topic.PAYER
+
+
+def test_find_due__money_goes_to_a_payer__asks_whether_it_is_a_refund(send):
+    rows = "2026-01-06,WIRE KELVAN GMBH GPU RENT,70", "2026-01-09,WIRE OUT KELVAN GMBH EXCESS,-30"
+
+    assert send(BANK, *rows) == Topic.ROW
+    assert send(BANK, *rows, answer=True) == 70 - 30
+
+
 def test_find_due__charges_after_their_payout__ask_once(send):
     send(BANK, "2026-01-09,STRIPE PAYOUT,97")
 

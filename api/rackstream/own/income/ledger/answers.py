@@ -58,7 +58,7 @@ class Saved(BaseModel):
     """One cluster's file.
 
     Attributes:
-        payers: Who paid each booked row that has no reference, by its source and id.
+        payers: Who paid each booked row, by its source and id.
         accepted: Each source's `ignore=` settings.
     """
 
@@ -149,7 +149,7 @@ def unanswered(questions: Sequence[Question], outcome: str) -> Conflict:
     listed = "".join(f"\n  - {text}" for text in abridged(texts, _MAX_SHOWN))
     return Conflict(
         f"{outcome}, because of {counted(len(questions), 'open question')}:{listed}\nAnswer with"
-        " these options, or at a terminal without --yes. Answers are saved",
+        " these options, or run `rackstream income import` at a terminal. Answers are saved",
         value=[question.subject for question in questions],
     )
 

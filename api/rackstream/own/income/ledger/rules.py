@@ -27,7 +27,7 @@ from rackstream.own.income.statements.lines import (
     describe_day,
     stand_in,
 )
-from rackstream.own.income.statements.payers import is_same_payer
+from rackstream.own.income.statements.payers import is_same_payer, names_of
 
 
 def find_due(
@@ -83,6 +83,10 @@ class _Rules:
             entry for entry in self._unlisted if entry.is_trusted and entry.source != self._source
         }
         self._has_other_payments = bool(others)
+        payers = answers.saved.payers.items()
+        self._other_payers = {
+            name for key, name in payers if name and not key.startswith(source.hex())
+        }
         has_other_files = any(entry.source for entry in others) or others.intersection(ledger.old)
         self._is_second_source = bool(has_other_files) and not self._own
 
@@ -214,15 +218,26 @@ class _Rules:
         line = row.line
         if not self._summary.is_bank:
             return not self._is_second_source or self._answers.to(source_question(self._source))
-        subject = line.payer or "no name"
+        subject = self._known_name(line.payer or "no name")
         key = self._key("payer", subject)
-        if not self._has_other_payments and self._answers.known(key, subject) is None:
-            return True
-        text = (
-            f"{subject!r} pays {price(line.usd6)} in {line.label}. Is this payer's money income"
-            " that no other source lists, as invoices or as charges?"
-        )
+        known = self._answers.known(key, subject)
+        if known is False or (known is None and not self._has_other_payments):
+            return known is None
+        text = f"{subject!r} pays {price(line.usd6)} in {line.label}."
+        if any(is_same_payer(line.payer, other) for other in self._other_payers):
+            # An earlier yes no longer holds once the payer gets invoices.
+            key += " listed"
+            text += " Another source lists this payer too."
+        text += " Are its payments other money than the invoices and charges that you import?"
         return self._answers.to(Question(Topic.PAYER, key, subject, text))
+
+    def _known_name(self, payer: str) -> str:
+        """An answer also holds for longer names that begin with its name."""
+        for name in names_of(payer):
+            is_saved = self._key("payer", name) in self._answers.saved.answers
+            if name in self._answers.verdicts or is_saved:
+                return name
+        return payer
 
     def _is_credit(self, row: Row) -> bool | None:
         line = row.line
@@ -234,8 +249,8 @@ class _Rules:
         if line.certainty is Certainty.UNCLEAR and line.payer and line.usd6 < 0:
             subject = f"refunds to {line.payer}"
             text = (
-                f"{price(-line.usd6)} goes out in {line.label}. Do this payee's rows take back the"
-                " cluster's income, and does no other source list them as credits?"
+                f"{price(-line.usd6)} goes out in {line.label}. Deduct this payee's rows as"
+                " refunds? Say no if they are expenses, or if you import their credit notes."
             )
             return self._answers.to(Question(Topic.ROW, self._key(subject), subject, text))
         text = (

@@ -14,9 +14,10 @@ _LABELLED: Final = re.compile(
 """Matches the payer's field in the wires and ACH entries of large US banks."""
 
 _MEMO: Final = re.compile(r"\b(des|ref|reference|memo|obi|conf|trn|id)\b ?[:#=].*| for .*")
+_AFTER_COMPANY: Final = re.compile(r"(?<=\w),? (inc|llc|ltd|gmbh|corp|plc)\b.*")
 _FILLER: Final = re.compile(
-    r"ach|wire|fedwire|sepa|zelle|transfer|trf|credit|deposit|payment|pmt|incoming|in|from|ref"
-    r"|inv|invoice|inc|llc|ltd|gmbh|corp|co|the|q[1-4]|.*\d.*\d.*|\d"
+    r"ach|wire|fedwire|sepa|zelle|transfer|trf|credit|deposit|payment|pmt|incoming|in|out|from|to|ref"
+    r"|debit|trace|inv|invoice|co|the|q[1-4]|.*\d.*\d.*|\d"
     r"|jan(uary)?|feb(ruary)?|mar(ch)?|apr(il)?|may|june?|july?|aug(ust)?|sep(t|tember)?"
     r"|oct(ober)?|nov(ember)?|dec(ember)?"
 )
@@ -27,8 +28,18 @@ def payer_of(text: str) -> str:
     text = normalize("NFKC", text).casefold()
     labelled = _LABELLED.search(text)
     name = labelled[1] if labelled else _MEMO.sub("", text)
-    kept = [word for word in re.findall(r"[^\W_]+", name) if not _FILLER.fullmatch(word)]
+    return _without_filler(_AFTER_COMPANY.sub("", name)) or _without_filler(name)
+
+
+def _without_filler(text: str) -> str:
+    kept = [word for word in re.findall(r"[^\W_]+", text) if not _FILLER.fullmatch(word)]
     return " ".join(dict.fromkeys(kept))
+
+
+def names_of(payer: str) -> list[str]:
+    """List a name and its beginnings, the longest first. A memo may follow the real name."""
+    words = payer.split()
+    return [" ".join(words[:count]) for count in range(len(words), 0, -1)]
 
 
 def is_same_payer(first: str, second: str) -> bool:
