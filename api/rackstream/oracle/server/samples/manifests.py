@@ -296,7 +296,9 @@ class Manifests:
         roots = [await self.root_at(cluster_id, None)]
         # The newest specification is scheduled, or in force. Asking for the scheduled one would
         # miss a change that has just begun on a chain whose clock is ahead of this one.
-        roots.append(await self.root_at(cluster_id, Epoch(UINT32_MAX)))
+        # It is not cached, because an upload follows its transaction at once.
+        newest, _ = await self._watch.registry.spec_at(cluster_id, UINT32_MAX)
+        roots.append(Digest(newest.gpu_set_root))
         next_epoch = self._watch.snapshot.next_epochs.get(cluster_id)
         if next_epoch is not None:
             # The next epoch to report may still need the set from before the last change.
