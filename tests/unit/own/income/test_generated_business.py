@@ -27,6 +27,7 @@ class Operator:
         self.run = run
         self.path = path
         self.stops = []
+        self.questions = []
         self.named_books = set()
         self.imported = defaultdict(str)
 
@@ -53,6 +54,7 @@ class Operator:
             yield "--separate-income"
         for option, quoted in re.findall(r"If so, add (--income|--new) (.+?)\. If not", error):
             (subject,) = shlex.split(quoted)
+            self.questions.append((book, subject))
             is_known = self.business.is_counted_elsewhere(subject) or self.had_row(subject, book)
             yield f"{'--not-income' if is_known else option} {quoted}"
 
@@ -89,4 +91,5 @@ def test_import__a_business_month_by_month__books_each_dollar_once(
     credit_usd6 = int(terminal.json("cluster history 1")["openCreditUsd6"])
     assert income_cluster.state.received - credit_usd6 == business.earned_cents(MONTHS) * CENT
     assert kind != "one bank" or 2 not in importer.stops
+    assert len(importer.questions) == len(set(importer.questions)) or DEEP, importer.questions
     print(f"{kind}: {len(importer.stops)} stops in {MONTHS} months: {importer.stops}")

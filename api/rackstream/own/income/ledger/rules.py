@@ -221,10 +221,11 @@ class _Rules:
         subject = self._known_name(line.payer or "no name")
         key = self._key("payer", subject)
         known = self._answers.known(key, subject)
-        if known is False or (known is None and not self._has_other_payments):
-            return known is None
+        if known is None and not self._has_other_payments:
+            return True
         text = f"{subject!r} pays {price(line.usd6)} in {line.label}."
-        if any(is_same_payer(line.payer, other) for other in self._other_payers):
+        is_listed = any(is_same_payer(line.payer, other) for other in self._other_payers)
+        if is_listed and known:
             # An earlier yes no longer holds once the payer gets invoices.
             key += " listed"
             text += " Another source lists this payer too."
