@@ -89,7 +89,7 @@ def visit(platform, text, folder):
     )
     seen.orders["pay"] = platform.pay(1, 700, ref=text, model=plain, output_tokens=10**8)
     seen.orders["pay"].send()
-    platform.prepay(1, 300, days=30, ref=text).send()
+    platform.prepay(1, 300, days=30, ref=text[1:]).send()
     platform.simulate(1, 1, utilisation=0.7, rent=2.6)
     seen.orders["propose"] = holder.propose(1, operator=BUYER, text=text)
     proposal = seen.orders["propose"].send().details["proposalId"]

@@ -42,6 +42,15 @@ class Model(BaseModel):
         alias_generator=to_camel, populate_by_name=True, frozen=True, from_attributes=True
     )
 
+    def __setstate__(self, state: dict[Any, Any]) -> None:
+        """A pickle of an earlier release lacks the newer fields, which get their defaults."""
+        defaults = {
+            name: field.get_default(call_default_factory=True)
+            for name, field in type(self).model_fields.items()
+            if not field.is_required() and name not in state["__dict__"]
+        }
+        super().__setstate__(state | {"__dict__": state["__dict__"] | defaults})
+
     @classmethod
     def from_record(cls, *records: object, **others: object) -> Self:
         """Build a model, taking each field from the first record that has such an attribute.

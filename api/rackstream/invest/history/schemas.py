@@ -18,8 +18,9 @@ class _MeasuredFields(Row):
         " dollars. Excludes payments by related parties."
     )
     credits_usd6: BigInteger = Field(
+        default=0,
         description="Refunds and credits to customers that were booked in the month, in 10⁻⁶"
-        " dollars. They lower the income that is imported with them, or later."
+        " dollars. They lower the income that is imported with them, or later.",
     )
     costs_usd6: SignedInteger = Field(
         description="The income set aside for the operator to cover running costs, in 10⁻⁶ dollars."
@@ -80,7 +81,8 @@ class HistoryFields(Model):
     outages: list[ListedOutage] = Field(description="Periods with less than 50 % availability.")
     disruptions: list[ListedOutage] = Field(description="Periods with less than 90 % availability.")
     open_credit_usd6: BigInteger = Field(
-        description="Credits that have yet to be deducted from imported income, in 10⁻⁶ dollars."
+        default=0,
+        description="Credits that have yet to be deducted from imported income, in 10⁻⁶ dollars.",
     )
     rent_trend_bps: int | None = Field(
         description="The measured change of the rent per year, in basis points. Null until four"
