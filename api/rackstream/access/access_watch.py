@@ -15,14 +15,15 @@ from rackstream.chain.platform import Platform
 from rackstream.domain.errors import ChainBehind, ChainError, Unavailable
 from rackstream.domain.leases.gpu_lease import GpuLease
 from rackstream.domain.telemetry.epochs import epoch_at
-from rackstream.domain.types import ClusterId, Epoch
+from rackstream.domain.types import LOCAL_CHAIN_ID, ClusterId, Epoch
 
 _log = structlog.get_logger(__name__)
 
 
 class AccessWatch:
     """Polls the leases, using only confirmed blocks. A reorganisation must not end a lease by
-    mistake, because ending one deletes the lessee's files permanently."""
+    mistake, because ending one deletes the lessee's files permanently. So on a public chain, a
+    stay whose time is up stays locked until the chain calls the block final that shows this."""
 
     def __init__(
         self,
@@ -41,9 +42,12 @@ class AccessWatch:
         self._cluster_id = cluster_id
         self._uuids = uuids
         self._confirmations = confirmations
+        self._waits_for_finality = deployment.chain_id != LOCAL_CHAIN_ID
         self._leases: list[GpuLease] | None = None
         self._block = hook.block
         self._block_time = 0
+        self._final_block = -1
+        self._ended_in: dict[int, int] = {}
 
     async def poll(self, now: int) -> None:
         """Read the leases, and update access as of the Unix time `now`. If the chain is
@@ -57,8 +61,16 @@ class AccessWatch:
             await self._hook.lock_expired(now)
         else:
             known = self._leases, self._uuids, self._hook.opened
+            wanted = grants_in(epoch_at(now), *known)
             ended = ended_stays(self._block_time, *known)
-            await self._hook.apply(grants_in(epoch_at(now), *known), self._block, ended)
+            # A lease's new holder pays already, and its former holder has given the files up.
+            closable = self._final(ended) | (ended & wanted.keys())
+            await self._hook.apply(wanted, self._block, closable)
+
+    def _final(self, ended: set[int]) -> set[int]:
+        """Select the stays that have looked ended ever since a block that is now final."""
+        self._ended_in = {stay: self._ended_in.get(stay, self._block) for stay in ended}
+        return {stay for stay, block in self._ended_in.items() if block <= self._final_block}
 
     async def _read(self) -> None:
         await self._client.check()
@@ -76,3 +88,7 @@ class AccessWatch:
         self._leases = leases
         self._block = block
         self._block_time = block_time
+        if not self._waits_for_finality:
+            self._final_block = block
+        elif self._ended_in:
+            self._final_block = (await self._client.block("finalized")).number

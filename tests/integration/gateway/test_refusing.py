@@ -15,7 +15,7 @@ from tests.support.gateway.selling import USD, GatewaySetup, balance_of, until
 def shop(chain_state, postgres, tmp_path_factory):
     """It collects nothing until it is restarted with a lower minimum."""
     folder = tmp_path_factory.mktemp("refusing")
-    (folder / "refused.txt").touch()
+    (folder / "refused.txt").write_text("# none\n")
     shop = GatewaySetup.open(
         chain_state,
         folder,
@@ -94,6 +94,6 @@ def test_gateway__a_payer_is_refused__serves_only_others_and_still_collects(shop
     assert withdraw_all(shop, refused) >= USD - owed_usd6
 
     path.write_text("")
-    until(lambda: "lifted_refusals 1" in metrics_of(shop), "the empty file reported")
-    assert 'refused_payers{problem=""} 0' in metrics_of(shop)
-    assert "the file of refused payers is now empty" in shop.gateway.log()
+    until(lambda: "as after a failed download" in shop.gateway.log(), "the empty file ignored")
+    path.write_text("# none\n")
+    until(lambda: 'refused_payers{problem=""} 0' in metrics_of(shop), "all refusals ended")

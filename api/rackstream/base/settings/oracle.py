@@ -98,9 +98,8 @@ class OracleSettings(DirectorySettings, ArchiveSettings, BookkeepingSettings):
     with a dispute or an unsettled lease are kept. Default: keep all samples, for audits."""
 
     restored_at: int = Field(0, ge=0)
-    """Unix time at which the database was restored from a backup. The reporter skips the rounds in
-    which it may already have signed, because signing a second, different report would cost its
-    bond."""
+    """Unix time at which the database was restored from a backup. The reporter leaves the hours
+    until then to the others, for up to an hour. Any start skips the current rounds."""
 
     def rule_schedule(self, recorded: Mapping[int, Epoch]) -> RuleSchedule:
         """Build the schedule of rule versions from SWITCH_OVERS and the deployment record's

@@ -381,7 +381,6 @@ class Gateway:
         if self._settings.refused_payers is not None:
             refused = self.refused_payers
             self.metrics.refused_payers(len(refused.payers), refused.problem)
-            self.metrics.lifted_refusals.set(refused.lifted)
         return self.metrics.text()
 
     def require_started(self) -> None:

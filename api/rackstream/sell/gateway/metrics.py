@@ -73,10 +73,6 @@ class Metrics(SendingMetrics):
             "Payers that the operator refuses. The problem is empty unless their file is damaged.",
             "problem",
         )
-        self.lifted_refusals = self._gauge(
-            "rackstream_gateway_lifted_refusals",
-            "Refusals that ended when the file of refused payers became empty.",
-        )
         self.partitions = self._gauge(
             "rackstream_gateway_partitions", "Partitions of payers that this process serves, of 64."
         )

@@ -24,9 +24,15 @@ _WORD: Final = re.compile(r"""[^\s,;"']+""")
 def read_payers(path: Path) -> frozenset[Address]:
     """Read a file of addresses. `#` starts a comment. Raises ConfigurationError."""
     try:
+        text = read_text(path, MAX_BYTES)
+        if not text.strip():
+            raise InvalidInput(
+                f"{path} is empty, as after a failed download. To refuse nobody, write a comment"
+                " into it, such as `# none`"
+            )
         return frozenset(
             parse_address(word, f"line {number} of {path}")
-            for number, line in enumerate(read_text(path, MAX_BYTES).split("\n"), 1)
+            for number, line in enumerate(text.split("\n"), 1)
             for word in _WORD.findall(line.partition("#")[0])
         )
     except InvalidInput as error:
@@ -40,7 +46,6 @@ class RefusedPayers:
 
     Attributes:
         problem: Why the file's newest version is ignored, if it is.
-        lifted: The number of refusals that ended when the file became empty, while it still is.
     """
 
     def __init__(self, path: Path | None = None) -> None:
@@ -48,7 +53,6 @@ class RefusedPayers:
         self._version = version_of(path) if path else None
         self.payers = read_payers(path) if path else frozenset()
         self.problem: str | None = None
-        self.lifted = 0
 
     def require_served(self, payer: Address) -> None:
         if payer in self.payers:
@@ -68,7 +72,6 @@ class RefusedPayers:
             previous = version
 
     async def _reload(self, path: Path) -> None:
-        before = len(self.payers) or self.lifted
         try:
             self.payers = await asyncio.to_thread(read_payers, path)
         except ConfigurationError as error:
@@ -76,8 +79,4 @@ class RefusedPayers:
             self.problem = error.message
         else:
             self.problem = None
-            self.lifted = 0 if self.payers else before
-            if self.lifted:
-                _log.warning("the file of refused payers is now empty", lifted=self.lifted)
-            else:
-                _log.info("refused payers reloaded", count=len(self.payers))
+            _log.info("refused payers reloaded", count=len(self.payers))

@@ -161,18 +161,6 @@ def test_payers__the_gateway_has_a_list__says_whether_it_is_current(file, proble
     assert finding.text.endswith(ending)
 
 
-def test_payers__file_became_empty__is_only_a_remark(file):
-    metrics = Metrics()
-    metrics.lifted_refusals.set(2)
-    pages = iter([json.dumps({"isReady": True}), metrics.text().decode()])
-    with Webhook(lambda: next(pages)) as gateway:
-        findings = run_check(machine.check_machine, with_only_service(file, "gateway", gateway))
-    (finding,) = [finding for finding in findings if finding.subject == "payers"]
-
-    assert finding.verdict == Verdict.NOTED
-    assert finding.text.endswith("lifted 2 refusals")
-
-
 def test_services__another_program_answers_at_their_url__fail_the_check(file):
     with Webhook(lambda: '{"isReady": true}') as web, Webhook(lambda: "Caddy works!") as proxy:
         file = replace(with_only_service(file, "web", web), public_urls={"web": proxy.http_url})

@@ -230,7 +230,7 @@ def test_restore__damaged_configuration__is_set_aside_unless_the_keys_are_anothe
 
 def test_backup__the_gateway_refuses_payers__has_their_file(path):
     """Without it, a restored gateway would not start."""
-    (listed := path.with_name("refused.txt")).touch()
+    (listed := path.with_name("refused.txt")).write_text("# none\n")
     file = replace(config.read(path), services={"gateway": {"refused_payers": "refused.txt"}})
 
     assert backup._files_to_save(file, print)["refused.txt"] == listed

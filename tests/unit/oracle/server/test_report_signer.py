@@ -196,3 +196,15 @@ async def test_sign__hour_that_ended_before_a_restore__only_in_a_later_round(
     assert not setup.signer.requests
     assert await setup.report_signer.sign(replace(PROPOSAL, round=6 + abstained_rounds))
     assert setup.report_signer.may_sign(Epoch(EPOCH + 1), round_=0)
+
+
+async def test_sign__hour_that_ended_before_a_start__only_in_a_round_that_had_not_begun(setup):
+    """The start is 300 s after the hour, in round 5."""
+    setup.signer.loses_answers = False
+    setup.report_signer.skip_current_rounds(started_at=epoch_end(EPOCH) + 300)
+
+    with pytest.raises(ProposalRefused, match="may have signed"):
+        await setup.report_signer.sign(replace(PROPOSAL, round=6))
+
+    assert await setup.report_signer.sign(replace(PROPOSAL, round=7))
+    assert setup.report_signer.may_sign(Epoch(EPOCH + 1), round_=0)

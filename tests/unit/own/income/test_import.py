@@ -124,6 +124,20 @@ def test_import__a_credit_above_its_sources_income__pays_the_other_rows_and_fail
     assert "nothing sent" in run_import(text, "--not-income 'credit CN-1@2026-01-02'").output
 
 
+def test_import__a_safes_batch_is_not_executed__stops_until_it_is_discarded(
+    terminal, run_import, operator, tmp_path
+):
+    run_import("2026-01-01,5,A\n", "--dry-run")
+    line = f"income import 1 {tmp_path / 'file'} --from {operator} --safe-batch {tmp_path}/a.json"
+    terminal.ok(line)
+
+    assert "Is that batch discarded?" in terminal.refused(line)
+    terminal.ok(f"{line} --new 'batch discarded'")
+    assert run_import("2026-01-01,5,A\n").paid_usd == 0
+    assert run_import("2026-01-01,5,A\n", "--new 'batch discarded'").paid_usd == 5
+    assert run_import("2026-01-02,7,B\n").paid_usd == 7
+
+
 def test_import__interrupted__says_what_is_paid(run_import, monkeypatch):
     mined = run.Run.mined
 

@@ -5,6 +5,7 @@ from unittest.mock import AsyncMock, patch
 
 import httpx
 import pytest
+from ape import chain
 
 from rackstream.access.access_watch import AccessWatch
 from rackstream.access.hook_runner import HookRunner
@@ -344,6 +345,26 @@ def test_poll__lease_is_transferred__admits_the_new_holder_once_confirmed_and_ke
     assert admitted_holders(lease.from_epoch, confirmations=0) == [NOAH]
     # A machine that has seen the transfer does not go back to an older block.
     assert admitted_holders(lease.from_epoch, confirmations=1) == [NOAH]
+
+
+def test_poll__a_public_chain__deletes_only_once_the_end_is_finalised(
+    run_async, client, record, lease, operator, tmp_path
+):
+    """Anvil calls a block finalised when 64 more have followed."""
+    record.send(operator, plans.plan_assignment, 1, gpu_ids("ab"), "node")
+    hook = HookRunner(["true"], tmp_path / "state", 60)
+    public = replace(record.deployment, chain_id=8_453)
+    watch = AccessWatch(client, public, hook, cluster_id=1, uuids="a", confirmations=0)
+    run_async(watch.poll(epoch_start(lease.from_epoch)))
+    travel_to_epoch(lease.until_epoch)
+
+    is_kept = []
+    for blocks in (1, 1, 64):
+        chain.mine(blocks)
+        run_async(watch.poll(epoch_start(lease.until_epoch)))
+        is_kept.append(1 in hook.opened)
+
+    assert is_kept == [True, True, False]
 
 
 def test_poll__node_is_down_at_the_end__locks_until_it_shows_the_extension(

@@ -262,9 +262,6 @@ def _refused_payers(samples: Sequence[Sample]) -> Iterator[Finding]:
                 yield bad("payers", f"{text} from its last good list, because {problem}", remedy)
             else:
                 yield good("payers", text)
-        elif sample.name == "rackstream_gateway_lifted_refusals" and sample.value:
-            lifted = counted(int(sample.value), "refusal")
-            yield noted("payers", f"the file of refused payers became empty, which lifted {lifted}")
 
 
 def _models(samples: Sequence[Sample]) -> Iterator[Finding]:

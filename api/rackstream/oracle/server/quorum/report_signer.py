@@ -25,7 +25,8 @@ class ReportSigner:
        comes first, because a remote signer may produce a signature whose answer is then lost.
     2. Sign, and store the signature before returning it.
 
-    A database restored from a backup may lack promises; `abstain` handles that case.
+    A database restored from a backup may lack promises. So a start skips the current rounds, and a
+    known restore abstains for longer.
 
     In a later round, this reporter may sign a different report. Otherwise a proposer that crashed
     would block the epoch forever. If several reports get a quorum, the first one posted counts.
@@ -57,6 +58,12 @@ class ReportSigner:
         self._forgotten_at = forgotten_at
         self._abstains_until = forgotten_at + pause_seconds
 
+    def skip_current_rounds(self, started_at: int) -> None:
+        """Any start may follow a restore that nobody has declared. Then only the rounds until now
+        can have a forgotten signature. The margin is for a clock that was set back."""
+        self._forgotten_at = max(self._forgotten_at, started_at)
+        self._abstains_until = max(self._abstains_until, started_at + ROUND_SECONDS)
+
     def may_sign(self, epoch: Epoch, round_: int) -> bool:
         """Whether this round is outside the pause in signing that `abstain` starts."""
         is_later = epoch_end(epoch) > self._forgotten_at
@@ -83,8 +90,8 @@ class ReportSigner:
                     return signed.signature
             if not self.may_sign(epoch, round_):
                 message = (
-                    f"this reporter was restored from a backup, and may have signed epoch {epoch}"
-                    " before: it will not risk signing a conflicting report"
+                    f"this reporter has just started, and may have signed epoch {epoch} before a"
+                    " restore: it will not risk signing a conflicting report"
                 )
                 raise ProposalRefused("signed-another", message, value=to_hex(root))
             promise = PromisedRoot(

@@ -54,17 +54,28 @@ class Question:
         return f"If so, add {yes}. If not, {no}."
 
 
+class Batch(BaseModel):
+    """An import that was handed to a Safe. Once that is executed, the ledger has more than
+    `entries` entries for the row with the hex id `row`."""
+
+    row: str
+    entries: int
+    description: str
+
+
 class Saved(BaseModel):
     """One cluster's file.
 
     Attributes:
         payers: Who paid each booked row, by its source and id.
         accepted: Each source's `ignore=` settings.
+        batch: The last import that was written out instead of sent.
     """
 
     answers: dict[str, bool] = {}
     payers: dict[str, str] = {}
     accepted: dict[str, list[str]] = {}
+    batch: Batch | None = None
 
 
 class AnswersFile:
