@@ -54,6 +54,7 @@ class Operator:
             yield "--separate-income"
         for option, quoted in re.findall(r"If so, add (--income|--new) (.+?)\. If not", error):
             (subject,) = shlex.split(quoted)
+            assert (book, subject) not in self.questions, error
             self.questions.append((book, subject))
             is_known = self.business.is_counted_elsewhere(subject) or self.had_row(subject, book)
             yield f"{'--not-income' if is_known else option} {quoted}"
@@ -81,6 +82,7 @@ def test_import__a_business_month_by_month__books_each_dollar_once(
         travel_to(int(datetime(today.year, today.month, 1, 12, tzinfo=UTC).timestamp()))
         if month == MONTHS // 2 + 2:
             shutil.rmtree(user_data_path("rackstream") / "answers")
+            importer.questions.clear()
         for book in BOOKS:
             if text := business.export(book, month):
                 importer.send(book, text, month)
@@ -91,5 +93,4 @@ def test_import__a_business_month_by_month__books_each_dollar_once(
     credit_usd6 = int(terminal.json("cluster history 1")["openCreditUsd6"])
     assert income_cluster.state.received - credit_usd6 == business.earned_cents(MONTHS) * CENT
     assert kind != "one bank" or 2 not in importer.stops
-    assert len(importer.questions) == len(set(importer.questions)) or DEEP, importer.questions
     print(f"{kind}: {len(importer.stops)} stops in {MONTHS} months: {importer.stops}")
