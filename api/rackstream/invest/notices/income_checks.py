@@ -98,7 +98,14 @@ def warn_income(
             action,
             key=key,
             headline=headline,
-            is_lasting=status.state is not State.OVERDUE or status.overdue_days >= LASTING_DAYS,
+            is_lasting=_is_lasting(status),
         )
     elif check.is_in_doubt:
         yield Notice(Kind.UNCHECKED_INCOME, INFO, cluster_id, describe_warning(check), action)
+
+
+def _is_lasting(status: IncomeStatus) -> bool:
+    """Days without reports do not count against the operator: nobody knows if rent was earned."""
+    if status.late is None:
+        return True
+    return status.overdue_days - status.late.unreported_days >= LASTING_DAYS

@@ -27,7 +27,7 @@ from rackstream.own.clusters.outlook import (
 )
 from rackstream.own.clusters.reader.blocks import BlockReader, ChainReader
 from rackstream.own.clusters.token_terms import TOKEN_KEYS
-from rackstream.own.income.status import describe_hours
+from rackstream.own.income.status import describe_hours, describe_status
 
 _FIELDS: Final = ("price", "rent", "rents", "utilisation", "resale", "rent_change", *TOKEN_KEYS)
 _PRICE: Final = (
@@ -43,6 +43,7 @@ routes: Final = Routes(
     {
         "case_rows": messages.case_rows,
         "describe_hours": describe_hours,
+        "describe_status": describe_status,
         "describe_trend": messages.describe_trend,
         "payer_rows": messages.payer_rows,
         "period_of": messages.period_of,

@@ -1,15 +1,15 @@
 """Describes a cluster's income status and the dates of its estimates, as text and as JSON."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
 from typing import Final
 
 from pydantic import Field
 
 from rackstream.base.schemas import Model, Row
-from rackstream.domain.formatting import counted
-from rackstream.domain.revenue.ledger.status import IncomeStatus, State
-from rackstream.domain.types import EPOCH_SECONDS
+from rackstream.domain.formatting import counted, dollars, short
+from rackstream.domain.revenue.ledger.status import IncomeStatus, LateCustomer, State
+from rackstream.domain.types import BPS, EPOCH_SECONDS
 
 _GAPS_NAMED: Final = 3
 
@@ -86,7 +86,9 @@ def status_details(status: IncomeStatus) -> list[str]:
     if status.state is State.NO_INCOME:
         return ["The first invoice may still be open, or the operator may not have passed it on."]
     sentences = []
-    if status.is_warning:
+    if status.late:
+        sentences += _describe_late(status.late)
+    elif status.is_warning:
         sentences.append(f"Paid up to {_last_paid_day(status)}.")
     if status.gaps:
         sentences.append(describe_gaps(status.gaps))
@@ -97,6 +99,20 @@ def status_details(status: IncomeStatus) -> list[str]:
     if status.is_rough:
         sentences.append("Payments do not state their periods, so dates and estimates are rough.")
     return sentences
+
+
+def _describe_late(late: LateCustomer) -> Iterator[str]:
+    sender = f" from {short(late.sender)}" if late.sender else ""
+    yield (
+        f"The late payer brings {round(100 * late.part_bps / BPS)} % of the rent, about"
+        f" {dollars(late.per_day_usd6, decimals=0)} a day{sender}."
+    )
+    yield (
+        f"It has paid up to {describe_day(late.paid_until - 1)}, and was due to pay again on"
+        f" {describe_day(late.due_at)}."
+    )
+    if days := late.unreported_days:
+        yield f"Reports are missing for {counted(days, 'unpaid day')}, so less may be owed."
 
 
 def describe_gaps(gaps: Sequence[range]) -> str:

@@ -3,9 +3,10 @@
 from dataclasses import dataclass
 from enum import StrEnum
 
+from rackstream.domain.revenue.ledger.awaited import Awaited
 from rackstream.domain.revenue.ledger.ledger import Ledger
 from rackstream.domain.revenue.ledger.thresholds import STARTING_DAYS, WINDOW_HOURS
-from rackstream.domain.types import DAY_HOURS, EPOCH_SECONDS
+from rackstream.domain.types import BPS, DAY_HOURS, EPOCH_SECONDS, Address
 
 
 class State(StrEnum):
@@ -15,6 +16,25 @@ class State(StrEnum):
     OVERDUE = "overdue"
     LOW = "low"
     NO_INCOME = "no-income"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class LateCustomer:
+    """The customer whose payment is overdue. The chain knows it only by its payments.
+
+    Attributes:
+        sender: The account that sent its last payment. Often the operator passes payments on.
+        per_day_usd6, part_bps: Its usual rent, and that as a part of all rent.
+        paid_until, due_at: The end of its paid period, and when its next payment was due.
+        unreported_days: The days since `paid_until` that have no final reports.
+    """
+
+    sender: Address | None
+    per_day_usd6: int
+    part_bps: int
+    paid_until: int
+    due_at: int
+    unreported_days: int
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -30,6 +50,7 @@ class IncomeStatus:
     overdue_days: int = 0
     gaps: tuple[range, ...] = ()
     is_rough: bool = False
+    late: LateCustomer | None = None
 
     @property
     def is_warning(self) -> bool:
@@ -66,6 +87,25 @@ def income_status(ledger: Ledger, *, is_low: bool) -> IncomeStatus:
         overdue_days=(now - overdue.due_in) // DAY_HOURS if overdue else 0,
         gaps=tuple(ledger.gaps),
         is_rough=ledger.is_rough,
+        late=overdue and _late_customer(ledger, overdue),
+    )
+
+
+def _late_customer(ledger: Ledger, overdue: Awaited) -> LateCustomer:
+    senders = {
+        paid.payer
+        for paid in ledger.payments
+        if not paid.is_automatic and (paid.prepaid_in or paid.epoch) == overdue.last_paid_in
+        if overdue.is_pool or paid.period is None or paid.period.stop == overdue.hours.stop
+    }
+    unpaid = range(overdue.hours.stop, ledger.life.stop)
+    return LateCustomer(
+        sender=senders.pop() if len(senders) == 1 else None,
+        per_day_usd6=int(overdue.rate * DAY_HOURS),
+        part_bps=int(overdue.part * BPS),
+        paid_until=overdue.hours.stop * EPOCH_SECONDS,
+        due_at=overdue.due_in * EPOCH_SECONDS,
+        unreported_days=(len(unpaid) - len(ledger.work.reports(unpaid))) // DAY_HOURS,
     )
 
 
