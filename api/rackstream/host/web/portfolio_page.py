@@ -168,17 +168,18 @@ def _invested_in(account: AccountReading) -> list[ClusterId]:
 
 async def _read_gpu_times(
     site: Site, reading: BlockReader, account: AccountReading
-) -> dict[ClusterId, GpuTime]:
-    """Sum the final hours of the last 30 days, for each cluster that has any."""
+) -> dict[ClusterId, tuple[GpuTime, int]]:
+    """Sum and count the final hours of the last 30 days, for each cluster that has any."""
     cluster_ids = _invested_in(account)
     reader = site.get(NoticeReader).payers
     found = await asyncio.gather(*(reader.find(reading, key) for key in cluster_ids))
     now = epoch_at(reading.block.time)
     hours = range(now - DAYS * DAY_HOURS, now)
     return {
-        key: time
+        key: (time, len(reports))
         for key, payers in zip(cluster_ids, found, strict=True)
-        if payers and (time := payers.ledger.work.gpu_time(hours)).contracted_gpu_seconds
+        if payers and (reports := payers.ledger.work.reports(hours))
+        if (time := GpuTime.sum_of(reports)).contracted_gpu_seconds
     }
 
 

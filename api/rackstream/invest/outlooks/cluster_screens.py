@@ -8,8 +8,10 @@ from dataclasses import dataclass
 from rich.text import Text
 
 from rackstream.base.option_names import uses_keywords
-from rackstream.domain.formatting import dollars, one_line, percent, price, shares
+from rackstream.domain.formatting import dollars, one_line, percent, price, shares, utc
 from rackstream.domain.revenue.stream.growing_amount import grown
+from rackstream.domain.telemetry.epochs import epoch_end
+from rackstream.domain.types import Epoch
 from rackstream.invest.notices.notice import Notice, marks
 from rackstream.invest.notices.protections import Protection, Standing, not_noticed
 from rackstream.invest.trades.tables import price_cells
@@ -122,8 +124,10 @@ def _figures(cluster: ShownCluster) -> Iterator[Fact]:
     yield Fact("GPUs", one_line(f"{spec.gpu_count:,} × {spec.gpu_model}, {spec.region}"))
     yield Fact("Now", f"The cluster {cluster.state.sentence}")
     if reading.reports.meters.epoch:
-        yield Fact("Uptime", f"{cluster.uptime} since it went live")
-        yield Fact("Utilisation", f"{cluster.utilisation} in the last {RECENT_HOURS} hours")
+        ended = utc(epoch_end(Epoch(reading.reports.meters.epoch)))
+        until = f", until {ended}" if reading.reports.is_stale else ""
+        yield Fact("Uptime", f"{cluster.uptime} since it went live{until}")
+        yield Fact("Utilisation", f"{cluster.utilisation} in the last {RECENT_HOURS} hours{until}")
     if cluster.priced.price_usd6:
         yield Fact("Price", f"{price(cluster.priced.price_usd6)} per share")
     if cluster.outlook and cluster.outlook.cases:

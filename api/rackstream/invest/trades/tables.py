@@ -104,7 +104,7 @@ def price_cells(priced: PricedCluster) -> tuple[str, str]:
     if net_bps is not None:
         sign = "-" if net_bps < 0 else ""
         lines.append(f"[dim]{sign}{percent(abs(net_bps), BPS)} after depreciation[/dim]")
-    lines.append(f"[dim]{duration(found.seconds // unit * unit)} measured[/dim]")
+    lines.append(f"[dim]{duration(found.seconds // unit * unit)} of income[/dim]")
     if priced.last_paid_at:
         method = "rough estimate" if priced.is_rough else "accrued"
         lines.append(f"[dim]{method}; last paid on {utc(priced.last_paid_at)[:10]}[/dim]")

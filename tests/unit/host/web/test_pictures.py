@@ -106,7 +106,8 @@ def test_portfolio__holding__shows_its_uptime_and_income(financed_cluster, get, 
 
     (page,) = get(f"/portfolio/{holder}")
 
-    assert 'data-head="Uptime, 30 days">97.56%<' in page.text
+    # The two days since then have no reports.
+    assert re.search(r'data-head="Uptime">97\.56%<small>over \d+ hours?<', page.text)
     assert f'data-head="Earned">{dollars(earned_usd6)}<' in page.text
 
 
