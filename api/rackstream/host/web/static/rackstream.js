@@ -143,6 +143,7 @@ document.addEventListener('DOMContentLoaded', () => {
       root.dataset.now = page.documentElement.dataset.now;
       start();
       document.dispatchEvent(new Event('renewed'));
+      if (block) retry(RETRY_MS);
       failures = 0;
       old.textContent = '';
     } catch {
@@ -155,10 +156,12 @@ document.addEventListener('DOMContentLoaded', () => {
   setInterval(() => { if (!document.hidden && getSelection().isCollapsed) renewFigures(); }, RENEW_MS);
   // Going back can restore a page from before an order.
   addEventListener('pageshow', ({ persisted }) => { if (persisted) renewFigures(); });
+  // The reader may have acted in another tab.
+  document.addEventListener('visibilitychange', () => { if (!document.hidden) renewFigures(); });
 
-  // The server is still reading what this page lacks, or newer figures.
+  // The server is still reading what this page lacks, or newer figures. Or the page shows a step that the keeper is about to take.
   const retry = (wait) => setTimeout(async () => {
-    if (wait >= RENEW_MS || !document.querySelector('[data-pending]')) return;
+    if (wait >= RENEW_MS || !document.querySelector('[data-pending], [data-keeper]')) return;
     await renewFigures();
     retry(2 * wait);
   }, wait);

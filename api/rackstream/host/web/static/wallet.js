@@ -611,6 +611,18 @@ const wallet = (() => {
       keepOutcome();
     };
 
+    const isOnOffer = () => [...document.querySelectorAll('main [data-sign]')]
+      .some(({ dataset }) => dataset.sign === job.kind && dataset.clusters === job.clusters);
+
+    /** A keeper or another tab may have taken the step. If the renewed page no longer offers it, the refusal is no error. */
+    const catchUpWith = async (refusal) => {
+      if (!isOnOffer()) return;
+      const { block } = await ask(`/portfolio/${owner}/newest-block`).catch(() => ({}));
+      await renewFigures(block);
+      if (!isOnOffer()) say('done', `${refusal.message} This page was out of date. ${sentSoFar()}`);
+      keepOutcome();
+    };
+
     /** The links to show after an investment. Shares have no vote until they are delegated. */
     const nextLinks = () => [
       ...FOR_INVESTORS.includes(job.kind) ? [['See my portfolio', `/portfolio/${owner}`]] : [],
@@ -673,6 +685,7 @@ const wallet = (() => {
       end(error);
       // The order has stopped halfway. The page must show what its earlier steps did.
       if (minedIn) await renewFigures(minedIn).then(keepOutcome);
+      else if (error?.problem && !error.choices.length) await catchUpWith(error);
     }
   };
 

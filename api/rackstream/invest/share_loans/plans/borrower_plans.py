@@ -26,6 +26,7 @@ from rackstream.invest.trades.reader import ShareOfferReader
 from rackstream.own.income.reader import newest_block
 
 _YEAR_BPS_DAYS: Final = 10_000 * 365
+_NO_COLLATERAL: Final = "ShareLoans_NoCollateral"
 _NOT_ADMITTED: Final = "ShareLoans_WalletNotAttested"
 _TOO_MANY_SHARES: Final = ("ERC20InsufficientAllowance", "ERC20InsufficientBalance")
 
@@ -299,9 +300,13 @@ async def plan_collection(context: ShareLoanContext, loan: ShareLoanId) -> Plan:
 
 
 async def plan_release(context: ShareLoanContext, loan: ShareLoanId) -> Plan:
+    is_released = loan in context.book.loans and context.book.loans[loan].is_released
+    # A release can leave shares behind.
+    if is_released and await context.simulate("release", *loan, until=(_NO_COLLATERAL,)):
+        raise ShareLoanRefused("This is already done: the loan wallet has no shares left.")
     text = "The shares in the loan wallet go back to the borrower, with what they have earned."
     return await context.plan(
-        text, "release", *loan, skip_on="ShareLoans_NoCollateral", title="Release the shares"
+        text, "release", *loan, skip_on=_NO_COLLATERAL, title="Release the shares"
     )
 
 
