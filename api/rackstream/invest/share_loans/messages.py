@@ -131,8 +131,10 @@ def summarise_borrowing(
     added: int,
     cover_usd6: int | None,
     debt_usd6: int,
+    left_usd6: int,
 ) -> Summary:
-    """`pledged` is all share units that will secure the loan, of which `added` are new."""
+    """`pledged` is all share units that will secure the loan, of which `added` are new. The loan
+    leaves `left_usd6` of its offer."""
     pledge = share_count(pledged)
     if added < pledged:
         pledge += f" in all, {shares(added)} more than now" if added else ", as now"
@@ -141,6 +143,7 @@ def summarise_borrowing(
         cover_fact(cover_usd6),
         ("Interest", f"{rate(offer.rate_bps)} a year"),
         ("Time to repay, if the lender asks", f"{offer.notice_days} days"),
+        ("You can borrow more", _describe_more(amount_usd6, left_usd6)),
     ]
     if debt_usd6:
         repaid_usd6 = nearest_cent(debt_usd6)
@@ -149,6 +152,13 @@ def summarise_borrowing(
             ("You receive", cents(max(amount_usd6 - repaid_usd6, 0))),
         ]
     return Summary("Borrow", "against shares of", amount_usd6, facts, offer.cluster_id)
+
+
+def _describe_more(amount_usd6: int, left_usd6: int) -> str:
+    """A loan cannot grow. A new one replaces it, so its offer must cover both amounts."""
+    if left_usd6 > amount_usd6:
+        return "only with a larger loan that repays this one"
+    return "only from another offer, which must also repay this loan"
 
 
 def warn_part_repayment(position: LoanPosition, left_usd6: int) -> list[Risk]:

@@ -168,6 +168,7 @@ async def _plan_borrowing(
             added=pledge.added,
             cover_usd6=cover_usd6,
             debt_usd6=pledge.debt_usd6,
+            left_usd6=offer.left_usd6 - amount_usd6,
         ),
     )
 
