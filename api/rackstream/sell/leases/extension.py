@@ -1,7 +1,6 @@
 """Extends a lease. An extension is a new lease of as many GPUs, from the end of the old one."""
 
 from collections.abc import Iterator
-from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime
 
@@ -39,12 +38,10 @@ def renewal_offers(
     book: LeaseBook, lease: GpuLease, now: int, hours: int | None = None
 ) -> Iterator[PostedLeaseOffer]:
     """Yield the offers that can extend a lease by `hours`, or else at all, cheapest first."""
-    for posted in book.open_offers(now):
-        if posted.offer.cluster_id == lease.cluster_id:
-            added = range(lease.until_epoch, lease.until_epoch + (hours or posted.offer.min_hours))
-            with suppress(LeaseRefused):
-                plans.require_within_offer(posted, lease.gpus, added, lease.holder, now)
-                yield posted
+    offers = book.open_offers(now)
+    return plans.offers_from(
+        offers, lease.cluster_id, lease.gpus, lease.until_epoch, lease.holder, now, hours
+    )
 
 
 def offer_command(lease: GpuLease, hours: int, now: int) -> str:

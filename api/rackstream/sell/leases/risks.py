@@ -4,8 +4,9 @@ from collections.abc import Iterable, Iterator, Sequence
 from fractions import Fraction
 from typing import Final
 
+from rackstream.chain.leases.book import PostedLeaseOffer
 from rackstream.chain.leases.contract import LeaseOffer
-from rackstream.domain.formatting import counted, percent, price
+from rackstream.domain.formatting import counted, percent, price, utc
 from rackstream.domain.leases.calendar import GpuCalendar, stay_from
 from rackstream.domain.leases.delivery import assign_gpus
 from rackstream.domain.leases.gpu_lease import GpuLease
@@ -49,6 +50,21 @@ def warn_downtime(
             f" {counted(working, 'working GPU')}, not {gpus:,}."
             f" {_describe_remedy(offer, gpus, hours)}"
         )
+
+
+def describe_extension(
+    offers: Iterable[PostedLeaseOffer], calendar: GpuCalendar, gpus: int, end: int
+) -> str:
+    """Say whether a new lease could be extended at the epoch `end`, from one of these offers."""
+    expiries = [
+        posted.offer.expires_at
+        for posted in offers
+        if calendar.free(range(end, end + posted.offer.min_hours)) >= gpus
+    ]
+    if not expiries:
+        return "You cannot extend the lease unless the operator makes a new offer"
+    until = min(max(expiries), end * EPOCH_SECONDS)
+    return f"You can extend the lease until {utc(until)}, while GPUs are left"
 
 
 def warn_curtailments(curtailments: Iterable[Curtailment], hours: range) -> Iterator[Risk]:

@@ -251,6 +251,17 @@ def test_extend__repeated_after_using_up_the_offer__says_that_it_is_done(
     assert "Lease 1 is already extended" in terminal.refused(line, customer)
 
 
+def test_rent__order_uses_up_the_offer__says_that_it_cannot_be_extended(record, posted, customer):
+    """Four GPUs are left. An extension needs as many again."""
+
+    def terms(gpus):
+        plan = record.read(plans.plan_rental, customer.address, posted.short_id, gpus, 48)
+        return " ".join(plan.terms)
+
+    assert f"You can extend the lease until {utc(posted.offer.expires_at)}" in terms(gpus=2)
+    assert "You cannot extend the lease unless the operator makes a new offer" in terms(gpus=3)
+
+
 def test_notices__life_of_a_lease__tell_both_sides_what_is_due(
     record, notices, assign, posted, lease, customer, operator
 ):
