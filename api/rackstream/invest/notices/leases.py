@@ -18,6 +18,7 @@ from rackstream.sell.leases.extension import offer_command, renewal_offers
 from rackstream.sell.leases.messages import hour_text
 from rackstream.sell.leases.reader.cache import LeaseCache
 from rackstream.sell.leases.reader.curtailments import Curtailment
+from rackstream.sell.leases.reposting import FreedGpus, freed_gpus
 from rackstream.sell.leases.risks import IF_CURTAILED
 
 NOTICE_HOURS: Final = 72
@@ -33,7 +34,8 @@ async def lease_duties(
     if not book.leases_in(cluster_id) or await _is_retired(reading, cluster_id):
         return []
     calendar = await cache.calendar(block, cluster_id)
-    return list(_for_operator(book, calendar, block.time))
+    freed = freed_gpus(book, calendar, cluster_id, block.time)
+    return [*_for_operator(book, calendar, block.time), *map(_offer_again, freed)]
 
 
 async def lessee_notices(cache: LeaseCache, reading: BlockReader, holder: Address) -> list[Notice]:
@@ -42,7 +44,7 @@ async def lessee_notices(cache: LeaseCache, reading: BlockReader, holder: Addres
     for lease in await cache.leases_of(block, holder):
         if not lease.is_settled and not await _is_retired(reading, lease.cluster_id):
             calendar = await cache.calendar(block, lease.cluster_id)
-            notices += _for_lessee(calendar, lease, epoch_at(block.time))
+            notices += _for_lessee(await cache.leases(block), calendar, lease, block.time)
             curtailments = await cache.curtailments(block, lease)
             notices += _curtailed(lease, curtailments, epoch_at(block.time))
     return notices
@@ -80,7 +82,22 @@ def _for_operator(book: LeaseBook, calendar: GpuCalendar, now: int) -> Iterator[
             yield _notice(Kind.RENEWAL_DUE, lease, text, action, due=end)
 
 
-def _for_lessee(calendar: GpuCalendar, lease: GpuLease, epoch: Epoch) -> Iterator[Notice]:
+def _offer_again(freed: FreedGpus) -> Notice:
+    cluster_id = freed.posted.offer.cluster_id
+    offer_id = freed.posted.short_id
+    text = (
+        f"Rented GPUs do not return to offer {offer_id}. From {hour_text(freed.hours.start)}, that"
+        f" leaves {counted(freed.gpus, 'GPU')} free for {counted(len(freed.hours), 'hour')}, but"
+        " not on offer."
+    )
+    action = Action("Offer them again", f"/cluster/{cluster_id}/operator", freed.command)
+    return Notice(Kind.REPOST_DUE, WARNING, cluster_id, text, action, key=offer_id)
+
+
+def _for_lessee(
+    book: LeaseBook, calendar: GpuCalendar, lease: GpuLease, now: int
+) -> Iterator[Notice]:
+    epoch = epoch_at(now)
     lease_id = lease.lease_id
     end = lease.until_epoch
     if epoch < end and len(lease.gpu_ids) < lease.gpus:
@@ -98,6 +115,8 @@ def _for_lessee(calendar: GpuCalendar, lease: GpuLease, epoch: Epoch) -> Iterato
     if renewal is None:
         if _ends_soon(lease, epoch) and calendar.last_assigned(lease).placements:
             text = f"Lease {lease_id} ends at {hour_text(end)}. Your files are deleted then."
+            if not any(renewal_offers(book, lease, now)):
+                text += " To extend it, ask the operator for a new offer."
             action = _action(
                 "Extend it", lease, f"rackstream lease extend {lease_id} --hours HOURS"
             )

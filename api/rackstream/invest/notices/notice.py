@@ -129,6 +129,7 @@ class Kind(StrEnum):
     TAKEOVER_DUE = "Take over the GPUs"
     ASSIGNMENT_DUE = "Assign GPUs to a lease"
     RENEWAL_DUE = "Offer a renewal"
+    REPOST_DUE = "Offer the remaining hours again"
     ORDER_DUE = "Legal order waits"
     FREEZE_DUE = "Freeze waits"
     RECOVERY_DUE = "Lost wallet to recover"

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator
 from dataclasses import replace
-from datetime import UTC, datetime
 
 from rackstream.chain.leases.book import LeaseBook, PostedLeaseOffer, read_book
 from rackstream.chain.plan import SENDING_SECONDS, Plan, unrepeated
@@ -16,6 +15,7 @@ from rackstream.domain.types import Address, Epoch
 from rackstream.sell.leases import plans
 from rackstream.sell.leases.keys import ending_together
 from rackstream.sell.leases.messages import LeaseRefused, hour_text
+from rackstream.sell.leases.reposting import offer_options, time_option
 
 
 def last_renewal(book: LeaseBook, lease_id: int) -> GpuLease:
@@ -47,13 +47,11 @@ def renewal_offers(
 def offer_command(lease: GpuLease, hours: int, now: int) -> str:
     """Return the operator's command that offers a lease's holder more hours at the same price."""
     ends_at = epoch_start(lease.until_epoch)
-    end = f"{datetime.fromtimestamp(ends_at, UTC):%Y-%m-%dT%H:%M}"
-    dollars = price(lease.price_usd6_per_gpu_hour).removeprefix("$").replace(",", "")
-    expiry = f" --expires {end}" if ends_at <= now + plans.MAX_OFFER_SECONDS else ""
-    return (
-        f"rackstream lease offer {lease.cluster_id} --lessee {lease.holder} --gpus {lease.gpus}"
-        f" --price {dollars} --hours {hours} --start {end}{expiry}"
-    )
+    added = range(lease.until_epoch, lease.until_epoch + hours)
+    options = offer_options(lease.gpus, lease.price_usd6_per_gpu_hour, added)
+    if ends_at <= now + plans.MAX_OFFER_SECONDS:
+        options += f" --expires {time_option(ends_at)}"
+    return f"rackstream lease offer {lease.cluster_id} --lessee {lease.holder} {options}"
 
 
 @unrepeated

@@ -255,11 +255,28 @@ def test_rent__order_uses_up_the_offer__says_that_it_cannot_be_extended(record, 
     """Four GPUs are left. An extension needs as many again."""
 
     def terms(gpus):
-        plan = record.read(plans.plan_rental, customer.address, posted.short_id, gpus, 48)
-        return " ".join(plan.terms)
+        order = customer.address, posted.short_id, gpus, 48
+        return " ".join(record.read(lambda platform: plans.plan_rental(platform, *order)).terms)
 
     assert f"You can extend the lease until {utc(posted.offer.expires_at)}" in terms(gpus=2)
     assert "You cannot extend the lease unless the operator makes a new offer" in terms(gpus=3)
+
+
+def test_notices__short_lease_of_a_long_offer__advise_a_command_that_offers_the_rest(
+    terminal, posted, lease, operator
+):
+    def duties():
+        found = terminal.json(f"portfolio notices {operator}")["notices"]
+        return [notice for notice in found if notice["kind"] == "repost-due"]
+
+    (duty,) = duties()
+    terminal.ok(duty["action"]["command"].removeprefix("rackstream "), operator)
+
+    first, again = terminal.json("lease list")["offers"]
+    assert (again["gpusLeft"], again["startsAt"]) == (lease.gpus, epoch_start(lease.until_epoch))
+    for term in ("endsAt", "priceUsd6PerGpuHour", "minHours", "endFeeBps"):
+        assert again[term] == first[term]
+    assert duties() == []
 
 
 def test_notices__life_of_a_lease__tell_both_sides_what_is_due(
