@@ -122,6 +122,8 @@ def describe_balance(balance: Balance) -> Iterator[str]:
             f"; {price(balance.requested_usd6)} can be withdrawn from"
             f" {utc(balance.withdrawable_at)} until {utc(balance.withdrawable_until)}"
         )
+    elif balance.lapsed_at:
+        line += f"; the request to withdraw lapsed at {utc(balance.lapsed_at)}"
     yield line
     for session in balance.sessions:
         yield "  " + _describe_session(session, is_payer=session.key == balance.payer)

@@ -2,8 +2,9 @@
 
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass
+from typing import Final
 
-from rackstream.chain.contracts import InferencePayments
+from rackstream.chain.contracts import DecodedEvent, InferencePayments
 from rackstream.chain.explain import explain
 from rackstream.chain.plan import NEXT_BLOCK
 from rackstream.chain.platform import Platform
@@ -16,6 +17,9 @@ from rackstream.domain.signing.eip712 import Eip712Domain
 from rackstream.domain.types import Address, ClusterId, Digest
 from rackstream.oracle.audit.payment_tracer import PaymentTracer
 from rackstream.oracle.audit.stuck_payments import StuckPayment, StuckPaymentFinder
+
+_SESSION_EVENTS: Final = ("SessionAuthorised", "Locked")
+_WITHDRAWAL_EVENTS: Final = ("WithdrawalRequested", "Withdrawn")
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,7 +37,8 @@ class Session:
 
 @dataclass(frozen=True, slots=True)
 class Balance:
-    """A payer's money for inference. Both times are 0 unless the payer has asked to withdraw."""
+    """A payer's money for inference. The `withdrawable` times are 0 unless the payer has asked to
+    withdraw. `lapsed_at` is 0 unless its last request has lapsed."""
 
     payer: Address
     balance_usd6: int
@@ -41,6 +46,7 @@ class Balance:
     withdrawable_at: int
     withdrawable_until: int
     sessions: Sequence[Session]
+    lapsed_at: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,14 +82,21 @@ class Sweep:
 async def read_balance(platform: Platform, payer: Address) -> Balance:
     payments = platform.get(InferencePayments)
     account = await payments.account(payer)
-    due_at = account.withdrawable_at
+    events = await _events_of(platform, payer, [*_SESSION_EVENTS, *_WITHDRAWAL_EVENTS])
+    # The contract reports a lapsed request as none, so only its event shows it.
+    last = next((event for event in events if event.name in _WITHDRAWAL_EVENTS), None)
+    due_at = account.withdrawable_at or (last.fields.get("withdrawableAt", 0) if last else 0)
+    until = due_at and due_at + await payments.read("WITHDRAWAL_WINDOW_SECONDS")
+    is_open = bool(account.withdrawable_at)
+    has_lapsed = not is_open and account.balance_usd6 and until and until <= await platform.now()
     return Balance(
         payer=payer,
         balance_usd6=account.balance_usd6,
         requested_usd6=account.requested_usd6,
-        withdrawable_at=due_at,
-        withdrawable_until=due_at and due_at + await payments.read("WITHDRAWAL_WINDOW_SECONDS"),
-        sessions=await read_sessions(platform, payer),
+        withdrawable_at=account.withdrawable_at,
+        withdrawable_until=until if is_open else 0,
+        sessions=await _sessions_in(payments, payer, events),
+        lapsed_at=until if has_lapsed else 0,
     )
 
 
@@ -92,13 +105,27 @@ async def read_sessions(platform: Platform, payer: Address) -> list[Session]:
 
     If the payer's own key signed a lock for a gateway, that key is listed too, once per gateway.
     """
-    payments = platform.get(InferencePayments)
-    events = payments.newest_first(
-        ["SessionAuthorised", "Locked"],
-        from_block=platform.block_of("InferencePayments"),
-        first_indexed=payer,
+    events = await _events_of(platform, payer, _SESSION_EVENTS)
+    return await _sessions_in(platform.get(InferencePayments), payer, events)
+
+
+async def _events_of(
+    platform: Platform, payer: Address, names: Sequence[str]
+) -> list[DecodedEvent]:
+    events = platform.get(InferencePayments).newest_first(
+        names, from_block=platform.block_of("InferencePayments"), first_indexed=payer
     )
-    channels = [(event.fields["key"], event.fields["gateway"]) async for event in events]
+    return [event async for event in events]
+
+
+async def _sessions_in(
+    payments: InferencePayments, payer: Address, events: Sequence[DecodedEvent]
+) -> list[Session]:
+    channels = [
+        (event.fields["key"], event.fields["gateway"])
+        for event in events
+        if event.name in _SESSION_EVENTS
+    ]
     return [
         Session(key, gateway, **asdict(await payments.channel(payer, key, gateway)))
         for key, gateway in dict.fromkeys(channels)

@@ -98,6 +98,19 @@ def test_withdraw__requested_a_day_before__is_paid(collecting_gateway, record, t
     assert terminal.json("payment request-withdrawal 0", customer)["withdrawableAt"] == 0
 
 
+def test_balance__request_not_completed_in_time__says_that_it_lapsed(
+    collecting_gateway, record, terminal, customer
+):
+    record.send(customer, plans.deposit, 4 * USD)
+    due_at = terminal.json("payment request-withdrawal 3", customer)["withdrawableAt"]
+    chain.mine(timestamp=due_at + DAY)
+
+    assert f"withdraw lapsed at {utc(due_at + DAY)}" in terminal.ok("payment balance", customer)
+
+    record.send(customer, plans.request_withdrawal, 0)
+    assert terminal.json("payment balance", customer)["lapsedAt"] == 0
+
+
 def test_release_lock__one_of_two_expired__frees_that_one(
     collecting_gateway, record, terminal, customer, keeper, relayer
 ):
