@@ -270,7 +270,7 @@ def test_notices__short_lease_of_a_long_offer__advise_a_command_that_offers_the_
         return [notice for notice in found if notice["kind"] == "repost-due"]
 
     (duty,) = duties()
-    terminal.ok(duty["action"]["command"].removeprefix("rackstream "), operator)
+    terminal.ok(duty["command"].removeprefix("rackstream "), operator)
 
     first, again = terminal.json("lease list")["offers"]
     assert (again["gpusLeft"], again["startsAt"]) == (lease.gpus, epoch_start(lease.until_epoch))
