@@ -73,7 +73,8 @@ async def outlook_section(
     typed = {name: request.query_params.get(name, "")[:_MAX_TYPED] for name in ("invest", *_FIELDS)}
     try:
         outlook = found.outlook.assuming(**{name: typed[name] for name in _FIELDS})
-        invested = parse_dollars(typed["invest"].strip() or "0", "invest") or STAKE_USD6
+        stake = typed["invest"].strip() or "0"
+        invested = parse_dollars(stake, "invest", allows_zero=True) or STAKE_USD6
     except InvalidInput as error:
         return OutlookSection(found, found.outlook, typed, error=error.message)
     if not outlook.assumed.later_rents_usd6:

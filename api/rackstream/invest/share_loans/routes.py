@@ -235,7 +235,7 @@ async def get_post_offer(
             rate_bps=parse_rate(rate),
             notice_days=parse_whole(notice, "The notice", "day"),
             hours=parse_whole(hours, "The number of hours"),
-            min_usd6=parse_dollars(smallest.strip() or "0", "The smallest loan"),
+            min_usd6=parse_dollars(smallest.strip() or "0", "The smallest loan", allows_zero=True),
             taker=parse_address(taker.strip(), "The borrower") if taker.strip() else None,
         )
     return await next_step(request, await lender_plans.plan_offer(await _context(request), draft))
@@ -276,7 +276,9 @@ async def get_quote(
 def _parse_loan(dollars: str, shares: str) -> tuple[int, int | None]:
     with typed():
         amount = parse_dollars(dollars, "The amount")
-        return amount, parse_shares(shares, "The number of shares") if shares.strip() else None
+        if not shares.strip():
+            return amount, None
+        return amount, parse_shares(shares, "The number of shares", allows_zero=True)
 
 
 @routes.order("/share-loan/repay", "Repay the loan")

@@ -156,7 +156,9 @@ def _draft(
             shares=units,
             price_usd6=price_usd6,
             hours=parse_whole(field["hours"] or str(DEFAULT_HOURS), "The number of hours"),
-            min_shares=parse_shares(field["smallest"].strip() or "0", "The smallest trade"),
+            min_shares=parse_shares(
+                field["smallest"].strip() or "0", "The smallest trade", allows_zero=True
+            ),
             taker=parse_address(taker, "The other party") if taker else None,
         )
 

@@ -28,9 +28,16 @@ def _without_units(text: str, *units: str) -> str:
     return number
 
 
-def parse_dollars(text: str, field: str) -> int:
+def _checked(amount: int, text: str, field: str, *, allows_zero: bool) -> int:
+    if not (amount or allows_zero):
+        raise Malformed(field, text, "more than 0")
+    return amount
+
+
+def parse_dollars(text: str, field: str, *, allows_zero: bool = False) -> int:
     """Parse an amount of dollars, and return it in 10⁻⁶ dollars."""
-    return parse_amount(bare_number(without_dollars(text)), field)
+    usd6 = parse_amount(bare_number(without_dollars(text)), field)
+    return _checked(usd6, text, field, allows_zero=allows_zero)
 
 
 def parse_price(text: str, field: str) -> int:
@@ -38,9 +45,10 @@ def parse_price(text: str, field: str) -> int:
     return parse_amount(_without_units(text, "a share", "each"), field, is_price=True)
 
 
-def parse_shares(text: str, field: str) -> int:
+def parse_shares(text: str, field: str, *, allows_zero: bool = False) -> int:
     """Parse a number of shares, and return it in 10⁻⁶ shares."""
-    return parse_quantity(bare_number(text, "share"), field)
+    units = parse_quantity(bare_number(text, "share"), field)
+    return _checked(units, text, field, allows_zero=allows_zero)
 
 
 def parse_whole(text: str, field: str, *units: str) -> int:

@@ -19,7 +19,14 @@ def test_parse__as_printed__is_the_same_amount(amount):
     assert parse_shares(shares(amount), "shares") == amount
     assert parse_shares(share_count(amount), "shares") == amount
     assert parse_dollars(price(amount), "price") == amount
-    assert parse_dollars(dollars(amount, decimals=0), "price") == amount - amount % 10**6
+    whole = dollars(amount, decimals=0)
+    assert parse_dollars(whole, "price", allows_zero=True) == amount - amount % 10**6
+
+
+@pytest.mark.parametrize("parse", [parse_dollars, parse_shares])
+def test_parse__zero__is_refused(parse):
+    with pytest.raises(Malformed, match="more than 0"):
+        parse("0.00", "amount")
 
 
 def test_parse__with_the_unit__is_accepted():

@@ -324,7 +324,14 @@ const wallet = (() => {
   /** The attempt that each place on the page shows. An earlier one may still wait for its wallet. */
   const attempts = new WeakMap();
 
-  const fieldsOf = (form) => Object.fromEntries(new FormData(form));
+  /** An optional field's placeholder, such as "All", says what an empty field means. Typing that word means the same. */
+  const fieldsOf = (form) => {
+    const fields = Object.fromEntries(new FormData(form));
+    for (const { name, value, placeholder } of form.querySelectorAll('input[placeholder]:optional')) {
+      if (name in fields && isSame(value.trim(), placeholder)) fields[name] = '';
+    }
+    return fields;
+  };
 
   /** Shows the server's review (review.html) in front of the page; says whether the visitor agrees. */
   const isAgreed = (html, { isChanged }) => new Promise((answer) => {
