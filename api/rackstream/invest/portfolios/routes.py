@@ -277,7 +277,7 @@ async def get_purchase_plan(
     """Returns the trades that `rackstream portfolio buy` would make. They are computed at the
     newest block, even if that block is not final."""
     buyer = parse_address(address, "address")
-    budget = parse_dollars(dollars, "dollars")
+    budget = parse_dollars(dollars, "dollars", allows_zero=True)
     purchase = Purchase(buyer, budget, cap, premium, name)
     return purchase_answer(await _planner(site_of(request)).propose(purchase))
 
