@@ -136,8 +136,8 @@ class OfferingPage:
         return {
             OfferingState.OPEN: "Open",
             OfferingState.ALLOTTING: "Issuing shares",
-            OfferingState.SOLD: "Sold",
-            OfferingState.SETTLED: "Delivered in part" if self.reading.is_short else "Completed",
+            OfferingState.SOLD: "Shares issued",
+            OfferingState.SETTLED: "Delivered in part" if self.reading.is_short else "Delivered",
             OfferingState.FAILED: "Failed",
         }[self.reading.state]
 
@@ -172,7 +172,9 @@ class OfferingPage:
             return f"The GPUs run. Those that pass the test by {deliver_by} are paid for."
         if self.reading.has_ended_badly:
             return describe_ending(self.reading)
-        return f"The cluster went live in time. {self.refund}".rstrip()
+        is_retired = self.cluster.reading.registered.status is ClusterStatus.RETIRED
+        since = ", and has since been retired" if is_retired else ""
+        return f"The cluster went live in time{since}. {self.refund}".rstrip()
 
     @property
     def refund(self) -> str:
