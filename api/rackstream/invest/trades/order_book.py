@@ -75,6 +75,13 @@ class OrderBook:
             row.offer.covered if row.offer else row.units for row in rows if row.is_open_to_all
         )
 
+    def best_beyond(self, price_usd6: int, *, buys: bool) -> int | None:
+        """Return the best price at which anybody can trade, if it is better than this one."""
+        rows = self.asks if buys else self.bids
+        best_usd6 = next((row.price_usd6 for row in rows if row.is_open_to_all), price_usd6)
+        is_better = best_usd6 < price_usd6 if buys else best_usd6 > price_usd6
+        return best_usd6 if is_better else None
+
     def collateral_below(self, ask_usd6: int | None) -> BookRow | None:
         """Return the cheapest collateral that undercuts the ask, and is enough to set a price."""
         large = (row for row in self.asks if row.collateral and row.total_usd6 >= REAL_USD6)
