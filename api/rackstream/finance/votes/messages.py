@@ -154,7 +154,8 @@ def _listed_proposal(proposal: Proposal) -> Iterator[str]:
     yield from (prefixed("  ", grave_risk(risk)) for risk in proposal.risks)
     yield (
         f"  For {shares(proposal.votes_for)}, against {shares(proposal.votes_against)}, abstained"
-        f" {shares(proposal.abstentions)}. The quorum is {shares(proposal.quorum)}."
+        f" {shares(proposal.abstentions)}. The quorum is {shares(proposal.quorum)},"
+        " without votes against."
     )
     for related in proposal.related_delegations:
         yield prefixed("  ", grave_risk(describe_delegation(related)))
