@@ -9,6 +9,10 @@
   const NEW_KEY_PAUSES_MS = [500, 1_000, 2_000, 4_000];
   const UNPAID = [401, 402];
 
+  /** The gateway's own messages advise settings, such as `max_tokens`, that the chat does not have. */
+  const CANNOT_PAY = 'this chat’s key is no longer valid, or its limit or your balance is too low for another answer.';
+  const REASONS = { context_length_exceeded: 'the conversation is too long for this model. Shorten your question, or reload the page to start again.' };
+
   /** The chain knows a key only by its address. Its name stays in this browser. */
   const nameOfKey = (key, name) => stored(`key-name:${key.toLowerCase()}`, name);
   const showKeyNames = () => {
@@ -152,8 +156,9 @@
         return converse(secret, pauses.slice(1));
       }
       if (!answer.ok) {
-        const reason = (await answer.json().catch(() => null))?.error?.message ?? `status ${answer.status}`;
-        throw new Halt(`The gateway refused, and charged nothing: ${reason}`, ...UNPAID.includes(answer.status) ? [['Pay with a new key', openChat]] : []);
+        const error = (await answer.json().catch(() => null))?.error, isUnpaid = UNPAID.includes(answer.status);
+        const reason = (isUnpaid ? CANNOT_PAY : REASONS[error?.code]) ?? error?.message ?? `status ${answer.status}`;
+        throw new Halt(`The gateway refused, and charged nothing: ${reason}`, ...isUnpaid ? [['Pay with a new key', openChat]] : []);
       }
       const turn = element('li'), text = element('p', { className: 'answer', dir: 'auto' });
       turn.append(element('p', { className: 'question', dir: 'auto', textContent: asked.content }), text);
