@@ -122,6 +122,9 @@ def payer_rows(found: Prospects) -> list[tuple[str, str, str]]:
     if unpaid is None:
         unpaid_hours = "Unknown"
         unpaid_note = "the operator does not report which GPU time was paid for"
+    elif not income.busy_gpu_seconds:
+        unpaid_hours = "–"
+        unpaid_note = "no busy hour is measured in this period"
     else:
         unpaid_hours = _hours(unpaid)
         unpaid_note = f"of {_hours(income.busy_gpu_seconds)} busy GPU-hours"

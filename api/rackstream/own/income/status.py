@@ -96,6 +96,8 @@ def status_details(status: IncomeStatus) -> list[str]:
         sentences.append(f"The next payment is expected by {describe_day(status.expected_by)}.")
     if days := status.unpaid_days:
         sentences.append(f"{counted(days, 'day')} {'is' if days == 1 else 'are'} not fully paid.")
+    if status.late and (days := status.late.unreported_days):
+        sentences.append(f"Reports are missing for {counted(days, 'day')}, so less may be owed.")
     if status.is_rough:
         sentences.append("Payments do not state their periods, so dates and estimates are rough.")
     return sentences
@@ -111,8 +113,6 @@ def _describe_late(late: LateCustomer) -> Iterator[str]:
         f"It has paid up to {describe_day(late.paid_until - 1)}, and was due to pay again on"
         f" {describe_day(late.due_at)}."
     )
-    if days := late.unreported_days:
-        yield f"Reports are missing for {counted(days, 'unpaid day')}, so less may be owed."
 
 
 def describe_gaps(gaps: Sequence[range]) -> str:

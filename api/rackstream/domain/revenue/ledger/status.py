@@ -92,12 +92,13 @@ def income_status(ledger: Ledger, *, is_low: bool) -> IncomeStatus:
 
 
 def _late_customer(ledger: Ledger, overdue: Awaited) -> LateCustomer:
-    senders = {
-        paid.payer
+    arrived = [
+        paid
         for paid in ledger.payments
         if not paid.is_automatic and (paid.prepaid_in or paid.epoch) == overdue.last_paid_in
-        if overdue.is_pool or paid.period is None or paid.period.stop == overdue.hours.stop
-    }
+    ]
+    dated = [paid for paid in arrived if paid.period and paid.period.stop == overdue.hours.stop]
+    senders = {paid.payer for paid in dated or arrived}
     unpaid = range(overdue.hours.stop, ledger.life.stop)
     return LateCustomer(
         sender=senders.pop() if len(senders) == 1 else None,
