@@ -143,7 +143,7 @@ def summarise_borrowing(
         cover_fact(cover_usd6),
         ("Interest", f"{rate(offer.rate_bps)} a year"),
         ("Time to repay, if the lender asks", f"{offer.notice_days} days"),
-        ("You can borrow more", _describe_more(amount_usd6, left_usd6)),
+        ("To borrow more", _describe_more(amount_usd6, left_usd6)),
     ]
     if debt_usd6:
         repaid_usd6 = nearest_cent(debt_usd6)
@@ -157,8 +157,8 @@ def summarise_borrowing(
 def _describe_more(amount_usd6: int, left_usd6: int) -> str:
     """A loan cannot grow. A new one replaces it, so its offer must cover both amounts."""
     if left_usd6 > amount_usd6:
-        return "only with a larger loan that repays this one"
-    return "only from another offer, which must also repay this loan"
+        return "replace this loan with a larger one"
+    return "you need another offer, large enough to replace this loan"
 
 
 def warn_part_repayment(position: LoanPosition, left_usd6: int) -> list[Risk]:
@@ -177,12 +177,14 @@ def warn_part_repayment(position: LoanPosition, left_usd6: int) -> list[Risk]:
 def describe_phase(position: LoanPosition) -> str:
     """Describe a loan's phase, and the collateral that is for sale."""
     ends = utc(position.stored.notice_ends_at)
+    is_released = position.history.is_released and not position.shares
+    released = ", and its shares are released" if is_released else ""
     text = {
         LoanPhase.RUNNING: "The loan is running.",
         LoanPhase.CALLED: f"The loan is called: unless it is repaid, shares are sold from {ends}.",
         LoanPhase.AUCTION: f"The notice ended at {ends}.",
         LoanPhase.RETIRED: "The cluster is retired: its proceeds repay the loan.",
-        LoanPhase.REPAID: "The loan is repaid.",
+        LoanPhase.REPAID: f"The loan is repaid{released}.",
     }[position.phase]
     if position.shares_for_sale:
         text += (
