@@ -274,7 +274,7 @@ def test_notices__short_lease_of_a_long_offer__advise_a_command_that_offers_the_
 
     first, again = terminal.json("lease list")["offers"]
     assert (again["gpusLeft"], again["startsAt"]) == (lease.gpus, epoch_start(lease.until_epoch))
-    for term in ("endsAt", "priceUsd6PerGpuHour", "minHours", "endFeeBps"):
+    for term in ("endsAt", "priceUsd6", "minHours", "endFeeBps"):
         assert again[term] == first[term]
     assert duties() == []
 
