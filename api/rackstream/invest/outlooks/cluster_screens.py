@@ -118,7 +118,7 @@ def view_parts(cluster: ShownCluster, details: Sequence[Part]) -> Iterator[Part]
     yield from (notice.fact(names_cluster=False) for notice in cluster.notices)
 
 
-def _figures(cluster: ShownCluster) -> Iterator[Fact]:
+def _figures(cluster: ShownCluster) -> Iterator[Part]:
     reading = cluster.reading
     spec = reading.spec
     yield Fact("GPUs", one_line(f"{spec.gpu_count:,} × {spec.gpu_model}, {spec.region}"))
@@ -141,6 +141,7 @@ def _figures(cluster: ShownCluster) -> Iterator[Fact]:
         yield Fact("Income", f"{dollars(received_usd6)} received, {holders} paid to holders so far")
     if stream and stream.to_come:
         yield Fact("Streaming", tables.describe_stream(stream))
+        yield from map(Details, tables.explain_rates(stream, cluster.priced.income_per_day_usd6))
 
 
 def _family_of(gpu_model: str) -> str:

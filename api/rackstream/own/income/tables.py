@@ -52,6 +52,16 @@ def name_in_sentence(cluster: ClusterReading) -> str:
     return name if PLAIN_SYMBOL.fullmatch(name) else f"Cluster {cluster.id}"
 
 
+def explain_rates(amount: GrowingAmount, expected_usd6: int | None) -> list[str]:
+    """Say why a screen shows two amounts per day. Empty unless it has both."""
+    if not (amount.a_second and expected_usd6):
+        return []
+    return [
+        "The stream pays out rent that has already arrived. “Expected per day” forecasts the rent"
+        " to come, so the two can differ."
+    ]
+
+
 def describe_stream(amount: GrowingAmount) -> str:
     """Say how fast an amount grows, and for how long. The rate falls as each payment ends. The
     rates and times in the sentence multiply to its amount, unless income is held back."""
