@@ -85,7 +85,7 @@ def status_details(status: IncomeStatus) -> list[str]:
     """Return the sentences that follow the title."""
     if status.state is State.NO_INCOME:
         return ["The first invoice may still be open, or the operator may not have passed it on."]
-    sentences = []
+    sentences: list[str] = []
     if status.late:
         sentences += _describe_late(status.late)
     elif status.is_warning:

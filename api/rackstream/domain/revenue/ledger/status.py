@@ -87,7 +87,7 @@ def income_status(ledger: Ledger, *, is_low: bool) -> IncomeStatus:
         overdue_days=(now - overdue.due_in) // DAY_HOURS if overdue else 0,
         gaps=tuple(ledger.gaps),
         is_rough=ledger.is_rough,
-        late=overdue and _late_customer(ledger, overdue),
+        late=_late_customer(ledger, overdue) if overdue else None,
     )
 
 
