@@ -56,6 +56,7 @@ async def view(
     from rackstream.kit.cli.parts import Details
     from rackstream.own.income.reader import newest_block
     from rackstream.own.income.schemas import portfolio_answer
+    from rackstream.own.income.tables import explain_rates
     from rackstream.sell.leases.schemas import listed_lease
 
     daily_rates = find_rates(currency, rates, layout or "")
@@ -106,7 +107,8 @@ async def view(
         Details(notice.fact()) if notice.kind is Kind.MONEY_WAITING else notice.fact()
         for notice in notices
     )
-    run.show(document | wallet.document, *screen.parts(), *counter, *alerts)
+    notes = map(Details, explain_rates(claimable, valuation.income_per_day_usd6))
+    run.show(document | wallet.document, *screen.parts(), *counter, *notes, *alerts)
 
     async def read_claimable() -> GrowingAmount:
         fresh = await reader.accounts.read(await newest_block(run.platform), account.owner)
