@@ -27,7 +27,7 @@ from rackstream.own.clusters.outlook import (
 )
 from rackstream.own.clusters.reader.blocks import BlockReader, ChainReader
 from rackstream.own.clusters.token_terms import TOKEN_KEYS
-from rackstream.own.income.status import describe_hours
+from rackstream.own.income.status import describe_hours, describe_status
 
 _FIELDS: Final = ("price", "rent", "rents", "utilisation", "resale", "rent_change", *TOKEN_KEYS)
 _PRICE: Final = (
@@ -43,6 +43,7 @@ routes: Final = Routes(
     {
         "case_rows": messages.case_rows,
         "describe_hours": describe_hours,
+        "describe_status": describe_status,
         "describe_trend": messages.describe_trend,
         "payer_rows": messages.payer_rows,
         "period_of": messages.period_of,
@@ -72,7 +73,8 @@ async def outlook_section(
     typed = {name: request.query_params.get(name, "")[:_MAX_TYPED] for name in ("invest", *_FIELDS)}
     try:
         outlook = found.outlook.assuming(**{name: typed[name] for name in _FIELDS})
-        invested = parse_dollars(typed["invest"].strip() or "0", "invest") or STAKE_USD6
+        stake = typed["invest"].strip() or "0"
+        invested = parse_dollars(stake, "invest", allows_zero=True) or STAKE_USD6
     except InvalidInput as error:
         return OutlookSection(found, found.outlook, typed, error=error.message)
     if not outlook.assumed.later_rents_usd6:

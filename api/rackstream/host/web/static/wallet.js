@@ -324,7 +324,14 @@ const wallet = (() => {
   /** The attempt that each place on the page shows. An earlier one may still wait for its wallet. */
   const attempts = new WeakMap();
 
-  const fieldsOf = (form) => Object.fromEntries(new FormData(form));
+  /** An optional field's placeholder, such as "All", says what an empty field means. Typing that word means the same. */
+  const fieldsOf = (form) => {
+    const fields = Object.fromEntries(new FormData(form));
+    for (const { name, value, placeholder } of form.querySelectorAll('input[placeholder]:optional')) {
+      if (name in fields && isSame(value.trim(), placeholder)) fields[name] = '';
+    }
+    return fields;
+  };
 
   /** Shows the server's review (review.html) in front of the page; says whether the visitor agrees. */
   const isAgreed = (html, { isChanged }) => new Promise((answer) => {
@@ -611,6 +618,18 @@ const wallet = (() => {
       keepOutcome();
     };
 
+    const isOnOffer = () => [...document.querySelectorAll('main [data-sign]')]
+      .some(({ dataset }) => dataset.sign === job.kind && dataset.clusters === job.clusters);
+
+    /** A keeper or another tab may have taken the step. If the renewed page no longer offers it, the refusal is no error. */
+    const catchUpWith = async (refusal) => {
+      if (!isOnOffer()) return;
+      const { block } = await ask(`/portfolio/${owner}/newest-block`).catch(() => ({}));
+      await renewFigures(block);
+      if (!isOnOffer()) say('done', `${refusal.message} This page was out of date. ${sentSoFar()}`);
+      keepOutcome();
+    };
+
     /** The links to show after an investment. Shares have no vote until they are delegated. */
     const nextLinks = () => [
       ...FOR_INVESTORS.includes(job.kind) ? [['See my portfolio', `/portfolio/${owner}`]] : [],
@@ -673,6 +692,7 @@ const wallet = (() => {
       end(error);
       // The order has stopped halfway. The page must show what its earlier steps did.
       if (minedIn) await renewFigures(minedIn).then(keepOutcome);
+      else if (error?.problem && !error.choices.length) await catchUpWith(error);
     }
   };
 
