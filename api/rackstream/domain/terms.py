@@ -23,9 +23,14 @@ class TermKind(Enum):
 
     KEPT_PROMISE = auto()
     RESTATEMENT = auto()
-    """Says what the order's summary says too."""
+    """Says what the order's summary, or one of its risks, says too."""
 
     DETAIL = auto()
+    NOT_PROMISED = auto()
+    """The risks that no promise covers. A brief review shows their `gist`."""
+
+    STANDING = auto()
+    """A rule that holds for every order of this kind in the cluster."""
 
 
 class OrderTerm(str):
@@ -36,6 +41,7 @@ class OrderTerm(str):
         heading: The term's title, which a page shows in bold. It can be empty.
         text: The line without its label, cluster and heading.
         cluster_id: The cluster that the line names, if any.
+        gist: A few words that stand for the text in a brief review. It can be empty.
     """
 
     kind: TermKind
@@ -43,6 +49,7 @@ class OrderTerm(str):
     heading: str
     text: str
     cluster_id: int | None
+    gist: str
 
     def __new__(
         cls,
@@ -53,6 +60,7 @@ class OrderTerm(str):
         heading: str = "",
         text: str = "",
         cluster_id: int | None = None,
+        gist: str = "",
     ) -> Self:
         term = super().__new__(cls, line)
         term.kind = kind
@@ -60,6 +68,7 @@ class OrderTerm(str):
         term.heading = heading
         term.text = text or line
         term.cluster_id = cluster_id
+        term.gist = gist
         return term
 
     @property
@@ -124,6 +133,10 @@ def restatement(line: str) -> OrderTerm:
     return OrderTerm(line, TermKind.RESTATEMENT)
 
 
+def standing(line: str) -> OrderTerm:
+    return OrderTerm(line, TermKind.STANDING)
+
+
 def prefixed[Line: str](prefix: str, line: Line) -> Line:
     """Put `prefix` before a line. Unlike an f-string, this keeps a term's kind."""
     if not isinstance(line, OrderTerm):
@@ -136,6 +149,7 @@ def prefixed[Line: str](prefix: str, line: Line) -> Line:
         heading=line.heading,
         text=text,
         cluster_id=line.cluster_id,
+        gist=line.gist,
     )
 
 

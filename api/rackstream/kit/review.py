@@ -2,10 +2,18 @@
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from typing import Final
 
 from rackstream.chain.plan import Plan, Summary
 from rackstream.domain.formatting import cents
 from rackstream.domain.terms import OrderTerm, Risk, TermKind, of_kind, risks_in
+
+_STANDING: Final = (
+    TermKind.OFFERED,
+    TermKind.KEPT_PROMISE,
+    TermKind.NOT_PROMISED,
+    TermKind.STANDING,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,6 +51,28 @@ class Review:
             names_clusters=len(set(plan.invests_in)) > 1,
         )
 
+    @property
+    def amount(self) -> str:
+        """The summary's amount. Empty without a summary."""
+        return cents(self.summary.usd6) if self.summary else ""
+
+    @property
+    def standing_terms(self) -> list[OrderTerm]:
+        """The details that are the same for all orders of this kind in the cluster."""
+        terms = (term for term in self.details if isinstance(term, OrderTerm))
+        return [term for term in terms if term.kind in _STANDING]
+
+    @property
+    def own_details(self) -> list[str]:
+        """The details of this very order, which its summary does not have."""
+        left_out = {*self.standing_terms, *of_kind(TermKind.RESTATEMENT, self.details)}
+        return [term for term in self.details if term not in left_out]
+
+    @property
+    def accepts_standing_terms(self) -> bool:
+        """Whether the order accepts an offering's terms, as a subscription does."""
+        return bool(of_kind(TermKind.OFFERED, self.details))
+
     def heading_of(self, term: OrderTerm) -> str:
         if self.names_clusters and term.cluster_id:
             return f"Cluster {term.cluster_id}: {term.heading}"
@@ -51,7 +81,7 @@ class Review:
     def lines(self) -> Iterator[str]:
         """Return the review as lines for a terminal, without the details."""
         if self.summary:
-            yield f"{self.summary.title}: {cents(self.summary.usd6)}"
+            yield f"{self.summary.title}: {self.amount}"
             yield from (f"  {name}: {value}" for name, value in self.summary.facts)
         yield from (f"  {risk}" for risk in self.risks if risk.is_cost)
         if self.protections:

@@ -151,3 +151,14 @@ def screens(
 @pytest.mark.parametrize("name", SCREENS)
 def test_screen__in_the_story__is_as_recorded(screens, name, snapshot):
     assert screens[name] == snapshot
+
+
+def test_reviews__in_the_story__fit_24_lines(screens):
+    """A subscription also shows the terms that it accepts. They come before its heading."""
+    reviews = {
+        name: re.search(r"^[^\n]*, as .*^Sign\?", screen, re.MULTILINE | re.DOTALL)[0]
+        for name, screen in screens.items()
+        if name and "Sign?" in screen
+    }
+
+    assert [name for name, review in reviews.items() if len(review.splitlines()) > 24] == []

@@ -7,7 +7,7 @@ from rackstream.chain.plan import NEXT_BLOCK, Plan, Step, unrepeated
 from rackstream.chain.platform import Platform
 from rackstream.domain.errors import Conflict, ContractReverted
 from rackstream.domain.formatting import at_least, dollars, price, utc
-from rackstream.domain.terms import grave_risk, ordinary_risk
+from rackstream.domain.terms import grave_risk, ordinary_risk, standing
 from rackstream.domain.types import DAY_SECONDS, Address
 from rackstream.finance.auctions.messages import (
     describe_division,
@@ -23,12 +23,14 @@ _BINDING: Final = (
     "You pay the whole bid now, and cannot take it back while it leads. You can withdraw it if you"
     " are outbid, or if the auction is not closed in time, at the latest 18 days after its end."
 )
-_ENFORCED: Final = "Once no loan is in default, anybody can end the auction without a sale."
+_ENFORCED: Final = standing(
+    "Once no loan is in default, anybody can end the auction without a sale."
+)
 _LAST_CALL: Final = (
     "This sells nothing yet. For one more day, anybody can bid or cure the default. Then somebody"
     " must close the auction within three days."
 )
-_NEEDS_CALL: Final = (
+_NEEDS_CALL: Final = standing(
     "The sale takes two more transactions: a last call from the last day of bidding on, and the"
     " closing one to four days later. Keepers send both, and so does `rackstream auction close`."
 )
@@ -126,7 +128,8 @@ async def bid(platform: Platform, bidder: Address, cluster_id: int, bid_usd6: in
     step = sale.auction.step(
         "bid", bid_usd6, text=f"Bid {price(bid_usd6)} for cluster {cluster_id}."
     )
-    terms = [f"{describe_stage(sale, now)} A late bid leaves a day for a higher one."]
+    stage = f"{describe_stage(sale, now)} A late bid leaves a day for a higher one."
+    terms: list[str] = [standing(stage)]
     terms += await _terms(platform, sale, bid_usd6, lot.document)
     if lot.facility:
         terms.append(_ENFORCED)
@@ -249,7 +252,7 @@ async def _terms(platform: Platform, sale: Sale, bid_usd6: int, document: bytes)
     return [
         _BINDING,
         "This bid is below the floor, and cannot win." if bid_usd6 < sale.floor_usd6 else wins,
-        hand_over if any(document) else ordinary_risk(hand_over),
+        standing(hand_over) if any(document) else ordinary_risk(hand_over),
         *describe_for_bidder(sale.prepaid),
     ]
 

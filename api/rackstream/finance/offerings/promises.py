@@ -197,6 +197,19 @@ NOT_PROMISED: Final = {
 }
 """Each party's main risks that no promise covers, the largest first. SECURITY.md lists all."""
 
+_FORCED_SALE_GIST: Final = " a forced sale,"
+_KEPT_ADVANCE_GIST: Final = " a supplier’s failure,"
+_GISTS: Final = {
+    "holders": f"You can lose everything through withheld income,{_FORCED_SALE_GIST}"
+    f"{_KEPT_ADVANCE_GIST} false contracts or metrics, a frozen or seized wallet, or a minority’s"
+    " vote.",
+    "lenders": "You can lose everything through withheld income, a low or slow sale, false"
+    " contracts or GPU tests, or a frozen or seized wallet.",
+    "supplier": "The supplier can lose money through missing loans, failed tests of good GPUs, a"
+    " vote that replaces it, or a frozen or seized wallet.",
+}
+"""Names each risk of `NOT_PROMISED`, for a review that must fit one screen."""
+
 _BEFORE_0_9: Final = {
     _LAST_CALL: "A pause of the stablecoin or the chain does not count.",
     _SOUND_LOAN: "that loan or one ahead of it is in default.",
@@ -291,16 +304,17 @@ def promises_of(release: str | None, figures: Figures) -> Promises:
                 f"Lacks promised safeguard “{safeguard.title}”", safeguard.without, is_risk=True
             )
         terms.append((safeguard.parties, term))
-    terms += [(party, NotPromised("Not promised", text)) for party, text in NOT_PROMISED.items()]
+    for party, text in NOT_PROMISED.items():
+        terms.append((party, NotPromised("Not promised", text, gist=_GISTS[party])))
     changes = dict(_BEFORE_0_9) if is_before_0_9(release) else {}
     if release in BEFORE_0_7:
         changes |= _WITH_SHORT_MARGIN
     if figures.blocks_everywhere:
         changes |= _WITH_BLOCKS
     if not figures.loans:
-        changes[_FORCED_SALE] = ""
+        changes |= {_FORCED_SALE: "", _FORCED_SALE_GIST: ""}
     if not figures.risks_advance:
-        changes[_KEPT_ADVANCE] = ""
+        changes |= {_KEPT_ADVANCE: "", _KEPT_ADVANCE_GIST: ""}
     terms = [(parties, _reworded(term, changes)) for parties, term in terms]
     return Promises(
         *(tuple(term for parties, term in terms if party in parties) for party in Promises._fields)
@@ -308,10 +322,11 @@ def promises_of(release: str | None, figures: Figures) -> Promises:
 
 
 def _reworded(term: Term, changes: Mapping[str, str]) -> Term:
-    text = term.text
     for newest, older in changes.items():
-        text = text.replace(newest, older)
-    return term._replace(text=text)
+        term = term._replace(
+            text=term.text.replace(newest, older), gist=term.gist.replace(newest, older)
+        )
+    return term
 
 
 def _risk_of(number: int, release: str, figures: Figures) -> str:

@@ -41,6 +41,7 @@ class Term(NamedTuple):
     name: str
     text: str
     is_risk: bool = False
+    gist: str = ""
 
     @property
     def title(self) -> str:
@@ -58,7 +59,7 @@ class Term(NamedTuple):
 
 
 class KeptPromise(Term):
-    """A promise that the cluster's contracts keep. A review at a terminal only counts these."""
+    """A promise that the cluster's contracts keep. A brief review only counts these."""
 
     @property
     def order_term(self) -> OrderTerm:
@@ -66,11 +67,12 @@ class KeptPromise(Term):
 
 
 class NotPromised(Term):
-    """The risks that no promise covers. Every review shows them."""
+    """The risks that no promise covers. Their `gist` names each in a few words."""
 
     @property
     def order_term(self) -> OrderTerm:
-        return OrderTerm(str(self), label=self.title, text=self.text)
+        kind = TermKind.NOT_PROMISED
+        return OrderTerm(str(self), kind, label=self.title, text=self.text, gist=self.gist)
 
 
 @dataclass(frozen=True, slots=True)

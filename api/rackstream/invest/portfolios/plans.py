@@ -27,7 +27,7 @@ from rackstream.invest.portfolios.allocation import (
     allocate,
 )
 from rackstream.invest.portfolios.reader import PARALLEL, ClusterProfile, PortfolioReader
-from rackstream.invest.trades.book_value import LARGE_PREMIUM_PERCENT, BookValue
+from rackstream.invest.trades.book_value import LARGE_PREMIUM_PERCENT, BookValue, loss_facts
 from rackstream.invest.trades.messages import (
     OUT_OF_DATE,
     TradeRefused,
@@ -155,12 +155,15 @@ def _plan(
 ) -> Plan:
     facts = []
     warnings = []
+    loss_usd6 = 0
     for cluster, own in takes.items():
         book = BookValue(cluster.sheet)
         average_usd6 = average_of(units_of(own), cost_of(own))
         lot = f"{share_count(units_of(own))} at {price(average_usd6)}, book value {book.amount}"
         facts.append((f"Cluster {cluster.id}", lot))
         warnings += book.warnings(cluster.id, average_usd6, cost_of(own))
+        loss_usd6 += book.loss_usd6((take.units, take.cost_usd6) for take in own)
+    facts += loss_facts(loss_usd6)
     return Plan(
         steps,
         terms=[*terms, *warnings],

@@ -4,7 +4,7 @@ from typing import Final
 
 from rackstream.domain.formatting import CENT, UNIT, cents, utc
 from rackstream.domain.revenue.balance_sheet import BalanceSheet
-from rackstream.domain.terms import Risk, cost_risk, ordinary_risk
+from rackstream.domain.terms import Risk, cost_risk, ordinary_risk, standing
 from rackstream.domain.types import BPS, DAY_SECONDS, EPOCH_SECONDS
 from rackstream.invest.trades.messages import estimate
 
@@ -73,11 +73,11 @@ def describe_accrued(sheet: BalanceSheet) -> list[str]:
     text = f"Accrued income of {estimate(income_usd6)} per share goes with the shares."
     certain = sheet.without_estimate()
     estimated_usd6 = income_usd6 - certain.part_down(certain.income_usd6)
-    if estimated_usd6 and accrued.invoiced_until:
-        kind = "a rough estimate" if accrued.is_rough else "an estimate"
-        since = utc(accrued.invoiced_until * EPOCH_SECONDS)[:10]
-        text += (
-            f" Of that, {estimate(estimated_usd6)} is {kind} of the rent since {since}, which"
-            " may come late or never."
-        )
-    return [text]
+    if not (estimated_usd6 and accrued.invoiced_until):
+        return [standing(text)]
+    kind = "a rough estimate" if accrued.is_rough else "an estimate"
+    since = utc(accrued.invoiced_until * EPOCH_SECONDS)[:10]
+    return [
+        f"{text} Of that, {estimate(estimated_usd6)} is {kind} of the rent since {since}, which"
+        " may come late or never."
+    ]

@@ -4,11 +4,12 @@ Portfolios value shares by the same balance sheet, so a trader learns of a write
 """
 
 import asyncio
+from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from typing import Final
 
 from rackstream.chain.views import ClusterStatus
-from rackstream.domain.formatting import UNIT, cents, price
+from rackstream.domain.formatting import UNIT, cents, nearest_cent, price
 from rackstream.domain.revenue.balance_sheet import BalanceSheet
 from rackstream.domain.telemetry.epochs import epoch_start
 from rackstream.domain.terms import Risk, cost_risk
@@ -72,6 +73,11 @@ class BookValue:
         received_usd6 = self.usd6 if buys else price_usd6
         return 100 * given_usd6 > (100 + LARGE_PREMIUM_PERCENT) * received_usd6
 
+    def loss_usd6(self, purchases: Iterable[tuple[int, int]]) -> int:
+        """Return the loss that a portfolio shows right after these purchases, which are pairs of
+        share units and their cost. It counts each at the lower of cost and book value."""
+        return sum(max(usd6 - units * self.usd6 // UNIT, 0) for units, usd6 in purchases)
+
     def describe_deal(self, price_usd6: int, cost_usd6: int, *, buys: bool) -> str:
         cost = cents(cost_usd6)
         worth = cents(cost_usd6 * self.usd6 // max(price_usd6, 1))
@@ -86,6 +92,13 @@ class BookValue:
         side = "above" if buys else "below"
         text = self.describe_deal(price_usd6, cost_usd6, buys=buys)
         return [cost_risk(text, heading=f"Price far {side} book value", cluster_id=cluster_id)]
+
+
+def loss_facts(loss_usd6: int) -> list[tuple[str, str]]:
+    """Return the fact about a purchase's immediate loss for its summary, if it has one."""
+    if not nearest_cent(loss_usd6):
+        return []
+    return [("Immediate loss", f"{cents(loss_usd6)}, the part of the price above book value")]
 
 
 async def read_book_value(

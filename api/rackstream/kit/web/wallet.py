@@ -37,7 +37,7 @@ from rackstream.domain.errors import (
 )
 from rackstream.domain.formatting import CENT, coins
 from rackstream.domain.signing.codec import parse_address, to_hex
-from rackstream.domain.terms import OrderTerm, grave_risk
+from rackstream.domain.terms import OrderTerm, TermKind, grave_risk
 from rackstream.domain.types import Address, ClusterId
 from rackstream.kit.review import Review
 from rackstream.kit.service.paymaster import Paymaster
@@ -207,7 +207,7 @@ async def missing_fee(platform: Platform, wallet: Address, fee_wei: int) -> str 
 
 def _listed(line: str) -> str:
     """Convert a line of a plan's terms for the web: an indented detail becomes a list item."""
-    if isinstance(line, OrderTerm):
+    if isinstance(line, OrderTerm) and line.kind is not TermKind.STANDING:
         return line
     return f"– {line.lstrip()}" if line.startswith(" ") else line
 

@@ -11,6 +11,7 @@ from rackstream.chain.sending.repeats import describe_repeat
 from rackstream.chain.views import ClusterStatus
 from rackstream.domain.errors import Conflict
 from rackstream.domain.formatting import UNIT, cents, dollars, mid_sentence, price, utc
+from rackstream.domain.terms import standing
 from rackstream.domain.types import DAY_SECONDS, Address, ClusterId
 from rackstream.finance.loans.contract import MIN_DEFAULT_USD6, Facility, LendingLimit
 from rackstream.finance.loans.messages.calls import BLOCKING_MAX_HOLDING
@@ -100,7 +101,7 @@ async def fund(
         await platform.approval(lender, facility, usd6),
         facility.step("deposit", deposit_argument, lender, text=text),
         terms=[
-            *describe_terms(rank, reading.loans[rank - 1], block.time),
+            *map(standing, describe_terms(rank, reading.loans[rank - 1], block.time)),
             await assurance_term(platform, cluster_id),
             "A deposit cannot be withdrawn.",
             *(promise.order_term for promise in reading.promises),

@@ -10,7 +10,7 @@ from typing import Final
 from rackstream.chain.plan import Plan
 from rackstream.chain.views import Block
 from rackstream.domain.formatting import UNIT, counted, price, share_count
-from rackstream.domain.terms import Risk, cost_risk
+from rackstream.domain.terms import Risk, cost_risk, restatement
 from rackstream.domain.types import Address
 from rackstream.invest.trades.collateral import best_bargain
 from rackstream.invest.trades.contract import ShareOffer
@@ -23,7 +23,8 @@ _OFFERS_NAMED: Final = 3
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Deal:
-    """An account's side of a trade or a new offer. Its prices are per share."""
+    """An account's side of a trade or a new offer. Its prices are per share. `lots` has the share
+    units and the cost of each trade, if there are several prices."""
 
     account: Address
     cluster_id: int
@@ -31,6 +32,7 @@ class Deal:
     units: int
     worst_usd6: int
     average_usd6: int
+    lots: Sequence[tuple[int, int]] = ()
 
     @classmethod
     def at(cls, offer: ShareOffer, account: Address, units: int) -> Deal:
@@ -51,7 +53,8 @@ class Deal:
         worst = offers[-1] if offers[0].is_sale else offers[0]
         units = units_of(takes)
         average_usd6 = sum(take.units * take.offer.terms.price_usd6 for take in takes) // units
-        return replace(cls.at(worst, taker, units), average_usd6=average_usd6)
+        lots = [(take.units, take.cost_usd6) for take in takes]
+        return replace(cls.at(worst, taker, units), average_usd6=average_usd6, lots=lots)
 
     def is_reversed_by(self, own: ShareOffer) -> bool:
         """Whether the account's own offer would undo this deal at a loss."""
@@ -96,7 +99,7 @@ def _describe_own(offer: PostedShareOffer, deal: Deal) -> str:
     text = f"Your offer to {describe_remainder(offer)} stays open."
     remedy = f"Cancel it in your portfolio, or with `rackstream trade cancel {short_id(offer.id)}`."
     if not deal.is_reversed_by(offer.terms):
-        return f"{text} {remedy}"
+        return restatement(f"{text} {remedy}")
     if deal.buys:
         loss = "It can sell these shares again for less than you pay."
     else:

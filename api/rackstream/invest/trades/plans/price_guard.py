@@ -14,7 +14,7 @@ from rackstream.domain.formatting import price
 from rackstream.domain.terms import Risk, cost_risk, ordinary_risk
 from rackstream.invest.notices.reader import NoticeReader
 from rackstream.invest.trades.accrued_terms import describe_accrued, sellers_risks
-from rackstream.invest.trades.book_value import read_book_value
+from rackstream.invest.trades.book_value import loss_facts, read_book_value
 from rackstream.invest.trades.messages import FAR_PERCENT
 from rackstream.invest.trades.plans.other_offers import Deal
 from rackstream.invest.trades.reader import CoveredOffer, Quotes, ShareOfferReader
@@ -24,8 +24,8 @@ from rackstream.own.income.reader import newest_block
 async def with_price_guard(
     plan: Plan, deal: Deal, platform: Platform, *, offers: ShareOfferReader, notices: NoticeReader
 ) -> Plan:
-    """Add the book value to the summary of a purchase or a sale. Warn of a bad price, and of income
-    that a seller gives away."""
+    """Add the book value to a trade's summary, and a buyer's immediate loss. Warn of a bad price,
+    and of income that a seller gives away."""
     summary = plan.summary
     assert summary is not None, "every trade has a summary"
     history = await offers.history((await platform.client.block()).number)
@@ -45,9 +45,12 @@ async def with_price_guard(
     if bad := book.warnings(deal.cluster_id, deal.average_usd6, summary.usd6, buys=deal.buys):
         warnings = [_extended(warning, comparisons) for warning in bad]
     risks = [] if deal.buys else sellers_risks(book.sheet, deal.units, deal.average_usd6)
+    facts = [*summary.facts, ("Book value per share", book.text)]
+    if deal.buys:
+        facts += loss_facts(book.loss_usd6(deal.lots or [(deal.units, summary.usd6)]))
     return replace(
         plan,
-        summary=replace(summary, facts=[*summary.facts, ("Book value per share", book.text)]),
+        summary=replace(summary, facts=facts),
         terms=[*risks, *warnings, *plan.terms, *describe_accrued(book.sheet)],
     )
 

@@ -9,7 +9,7 @@ from rackstream.domain.attestation.promise import Level, level_of, split_name
 from rackstream.domain.formatting import utc
 from rackstream.domain.telemetry.epochs import epoch_at, epoch_start
 from rackstream.domain.telemetry.rules import schedule_of
-from rackstream.domain.terms import OrderTerm
+from rackstream.domain.terms import OrderTerm, TermKind
 from rackstream.domain.types import LOCAL_CHAIN_ID, Epoch
 
 _MEANINGS: Final = {
@@ -81,4 +81,5 @@ async def assurance_term(platform: Platform, cluster_id: int) -> OrderTerm:
     block = await platform.client.block()
     spec, _ = await platform.registry.spec_at(cluster_id, epoch_at(block.time))
     assurance = await read_assurance(platform, cluster_id, spec.gpu_model, block)
-    return OrderTerm(f"GPUs: {assurance}", heading="GPUs", text=str(assurance))
+    kind = TermKind.RESTATEMENT
+    return OrderTerm(f"GPUs: {assurance}", kind, heading="GPUs", text=str(assurance))
