@@ -1,4 +1,13 @@
-"""Formats amounts and times for people. Dollars and shares are integers with six decimals."""
+"""Formats amounts and times for people. Dollars and shares are integers with six decimals.
+
+Each kind of figure has one rounding:
+
+| kind | as a number | as a text |
+|---|---|---|
+| received or claimable | `floor_cent` | `cents_down`, `dollars` |
+| paid or payable | `ceil_cent` | `at_least` |
+| any other, such as a value or a gain | `nearest_cent` | `cents` |
+"""
 
 import re
 from collections.abc import Sequence
@@ -63,10 +72,34 @@ def nearest_cent(usd6: int) -> int:
     return rounded if usd6 > 0 else -rounded
 
 
+def floor_cent(usd6: int) -> int:
+    """Round down to a whole cent. A payment with a minus sign is thus rounded up."""
+    return usd6 // CENT * CENT
+
+
+def ceil_cent(usd6: int) -> int:
+    return -floor_cent(-usd6)
+
+
 def at_least(usd6: int) -> str:
-    """Format a minimum, rounded up to a cent, so that the amount shown is enough."""
-    to_next_cent = -usd6 % CENT
-    return dollars(usd6 + to_next_cent)
+    """Format a payment, a debt or a minimum. It is rounded up, so the amount shown is enough."""
+    return dollars(ceil_cent(usd6))
+
+
+def cents_down(usd6: int) -> str:
+    """Format money that is received or claimable. An amount below a cent keeps all its digits."""
+    return price(usd6) if abs(usd6) < CENT else dollars(usd6)
+
+
+def nearest_dollar(usd6: int) -> int:
+    """Round to a whole dollar. Half a dollar rounds away from zero."""
+    rounded = (abs(usd6) + UNIT // 2) // UNIT * UNIT
+    return rounded if usd6 > 0 else -rounded
+
+
+def whole_dollars(usd6: int) -> str:
+    """Format an amount of any kind for a glance, to the nearest dollar."""
+    return dollars(nearest_dollar(usd6), decimals=0)
 
 
 def cents(usd6: int) -> str:
@@ -80,7 +113,7 @@ def add_up_in_cents(amounts_usd6: Sequence[int]) -> list[int]:
 
     Each result differs from its exact amount by less than a cent.
     """
-    sums = [total // CENT * CENT for total in accumulate(amounts_usd6, initial=0)]
+    sums = [floor_cent(total) for total in accumulate(amounts_usd6, initial=0)]
     return [after - before for before, after in pairwise(sums)]
 
 

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from rackstream.chain.plan import Plan, Summary
-from rackstream.domain.formatting import cents
+from rackstream.domain.formatting import at_least, cents_down
 from rackstream.domain.terms import OrderTerm, Risk, TermKind, of_kind, risks_in
 
 _STANDING: Final = (
@@ -14,6 +14,11 @@ _STANDING: Final = (
     TermKind.NOT_PROMISED,
     TermKind.STANDING,
 )
+
+
+@dataclass(frozen=True, slots=True)
+class Proceeds(Summary):
+    """The summary of an order whose amount is received. That of a plain `Summary` is paid."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,8 +58,11 @@ class Review:
 
     @property
     def amount(self) -> str:
-        """The summary's amount. Empty without a summary."""
-        return cents(self.summary.usd6) if self.summary else ""
+        """The summary's amount, rounded as its receipt will be. Empty without a summary."""
+        if self.summary is None:
+            return ""
+        show = cents_down if isinstance(self.summary, Proceeds) else at_least
+        return show(self.summary.usd6)
 
     @property
     def standing_terms(self) -> list[OrderTerm]:

@@ -26,6 +26,7 @@ from rackstream.finance.auctions.reader import AuctionReader, Sale, Stage
 from rackstream.finance.auctions.waiting import Waiting, cure_usd6
 from rackstream.finance.loans.plans.lending import repay
 from rackstream.finance.loans.reader.loans import read_loans
+from rackstream.kit.review import Proceeds
 from rackstream.own.shares.payment_risks import PaymentRisks
 from rackstream.sell.leases.plans import stated_settlement
 from rackstream.sell.leases.tasks import PARALLEL_LEASES
@@ -181,7 +182,7 @@ def _moving(
         settlements or waiting.steps,
         terms=[BLOCKED_WARNING] if waiting.is_prepaid_blocked else [],
         later=later,
-        summary=Summary("Distribute", "the pending funds of", usd6, facts, cluster_id),
+        summary=Proceeds("Distribute", "the pending funds of", usd6, facts, cluster_id),
     )
 
 

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from rackstream.chain.contracts import DecodedEvent
 from rackstream.chain.views import WaterfallState
-from rackstream.domain.formatting import UNIT, add_up_in_cents, at_least, dollars, price, utc
+from rackstream.domain.formatting import UNIT, add_up_in_cents, at_least, cents, dollars, price, utc
 from rackstream.finance.auctions.reader import Appraisal, Sale, Stage
 from rackstream.finance.auctions.schedule import CALL_CLOSING_SECONDS
 from rackstream.finance.auctions.waiting import MIN_USD6, WaitingMoney
@@ -158,7 +158,7 @@ def describe_sale(sale: Sale, now: int) -> Iterator[str]:
         name = "The price paid" if sale.is_sold else "The leading bid would pay"
         yield f"{name} {describe_division(sale.division)}."
     if appraisal := sale.appraisal:
-        yield f"The book value is {dollars(appraisal.book_usd6)}. {describe_appraisal(appraisal)}"
+        yield f"The book value is {cents(appraisal.book_usd6)}. {describe_appraisal(appraisal)}"
     yield from describe_for_bidder(sale.prepaid)
     for bid in sale.bids:
         yield f"  {utc(bid.at)}  {bid.bidder}  {price(bid.amount_usd6)}"

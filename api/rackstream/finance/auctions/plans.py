@@ -6,7 +6,7 @@ from typing import Final
 from rackstream.chain.plan import NEXT_BLOCK, Plan, Step, unrepeated
 from rackstream.chain.platform import Platform
 from rackstream.domain.errors import Conflict, ContractReverted
-from rackstream.domain.formatting import at_least, dollars, price, utc
+from rackstream.domain.formatting import at_least, cents, dollars, price, utc
 from rackstream.domain.terms import grave_risk, ordinary_risk, standing
 from rackstream.domain.types import DAY_SECONDS, Address
 from rackstream.finance.auctions.messages import (
@@ -182,7 +182,7 @@ def own_cure(sale: Sale) -> str | None:
 def low_bid(sale: Sale) -> str | None:
     """Return a reason to delay closing if the top bid is far below book value; else None."""
     if sale.lot and (appraisal := sale.appraisal) and sale.lot.bid_usd6 < appraisal.fair_usd6:
-        book = dollars(appraisal.book_usd6)
+        book = cents(appraisal.book_usd6)
         return (
             f"the bid is below {at_least(appraisal.fair_usd6)}, the lowest fair price for hardware"
             f" whose book value is {book}"

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
-from rackstream.domain.formatting import UNIT, dollars, percent, utc
+from rackstream.domain.formatting import UNIT, at_least, cents, dollars, percent, utc
 from rackstream.domain.revenue.debt_service import DebtService
 from rackstream.domain.types import BPS
 from rackstream.finance.loans.messages.loans import (
@@ -57,7 +57,7 @@ def loan_details(reading: LoansReading, now: int) -> Iterator[Part]:
         yield from describe_terms(rank, loan, now)
         yield from (f"  {warning}" for warning in loan_warnings(reading, rank))
         if loan.state.lent_usd6:
-            owed = "" if reading.is_retired else f", still owed {dollars(loan.debt_usd6)}"
+            owed = "" if reading.is_retired else f", still owed {at_least(loan.debt_usd6)}"
             yield f"  paid {dollars(loan.paid_usd6)}{owed}; {describe_status(reading, loan)}"
             yield Details(_schedule_table(f"Schedule of loan {rank}", loan.service))
         elif now < loan.state.starts_at:
@@ -72,7 +72,7 @@ def _coverage_table(reading: LoansReading) -> Table:
     debt = reading.financing.debt_usd6
     value = reading.value_usd6
     ltv = "–" if reading.loan_to_value_bps is None else percent(reading.loan_to_value_bps, BPS)
-    table.add_row("LTV", f"{dollars(debt)} ÷ {dollars(value)}", ltv)
+    table.add_row("LTV", f"{at_least(debt)} ÷ {cents(value)}", ltv)
     if (coverage := reading.coverage) is None:
         table.add_row("DSCR", reading.why_no_coverage, "–")
     else:
@@ -81,9 +81,9 @@ def _coverage_table(reading: LoansReading) -> Table:
         source = f"{earned} ÷ {due} since {utc(coverage.since)}"
         table.add_row("DSCR", source, multiple(coverage.ratio_bps))
     if reading.awaits_income:
-        table.add_row("Accrued", "due from the next income", dollars(reading.overdue_usd6))
+        table.add_row("Accrued", "due from the next income", at_least(reading.overdue_usd6))
     elif reading.overdue_usd6:
-        table.add_row("Arrears", "overdue now, whatever the DSCR", dollars(reading.overdue_usd6))
+        table.add_row("Arrears", "overdue now, whatever the DSCR", at_least(reading.overdue_usd6))
     return table
 
 

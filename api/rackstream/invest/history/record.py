@@ -6,7 +6,7 @@ from functools import cached_property
 from itertools import groupby, pairwise, starmap
 from typing import Final, NamedTuple
 
-from rackstream.domain.formatting import yearly
+from rackstream.domain.formatting import cents_down, yearly
 from rackstream.domain.revenue.ledger.work import GpuTime, overlap
 from rackstream.domain.revenue.sales import Sales
 from rackstream.domain.types import BPS, DAY_SECONDS
@@ -207,7 +207,7 @@ class Record:
         for label, period in zip(self.labels, self.periods, strict=True):
             amounts = {origin: period.origins_usd6[origin] for origin in self.origins_usd6}
             parts = {self.style(origin): usd6 for origin, usd6 in reversed(amounts.items())}
-            lines = (f"{origin}: {filters.money(usd6)}" for origin, usd6 in amounts.items())
+            lines = (f"{origin}: {cents_down(usd6)}" for origin, usd6 in amounts.items())
             bars.append(Bar(parts, [label, *lines]))
         return charts.row(bars, self._text("Dollars received"))
 
@@ -225,7 +225,7 @@ class Record:
                 tip = [f"From {run[0][0]}", Incident.OUTAGE]
                 bars.append(Bar({"down": max(amounts_usd6) or 1}, tip, len(run)))
             else:
-                bars += [Bar({party: usd6}, [label, filters.money(usd6)]) for label, usd6, _ in run]
+                bars += [Bar({party: usd6}, [label, cents_down(usd6)]) for label, usd6, _ in run]
         return charts.row(bars, self._text(f"Dollars to {party}"))
 
     def recipient_chart(self) -> str:
@@ -233,7 +233,7 @@ class Record:
         bars = []
         for label, period in zip(self.labels, self.periods, strict=True):
             amounts = recipients_usd6([period])
-            lines = (f"{part}: {filters.money(amounts[part])}" for part in paid)
+            lines = (f"{part}: {cents_down(amounts[part])}" for part in paid)
             bars.append(Bar({part.style: amounts[part] for part in paid}, [label, *lines]))
         return charts.row(bars, self._text("Dollars to each recipient"))
 

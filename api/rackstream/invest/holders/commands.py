@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from rackstream.domain.formatting import cents, counted, price, share_count
+from rackstream.domain.formatting import cents_down, counted, price, share_count
 from rackstream.domain.types import DAY_SECONDS
 from rackstream.invest.portfolios.claim_command import income
 from rackstream.kit.cli.options import (
@@ -125,13 +125,13 @@ async def pay_holders(run: Run, cluster_id: int, min_usd6: int) -> None:
     payout = await plans.plan_payout(reader, run.address, min_usd6)
     for due, reason in payout.skipped.items():
         whose = "" if reason.startswith(due.creditor) else f" for {due.creditor}"
-        run.say(f"Skipped {cents(due.usd6)} of {due.kind}{whose}: {reason}.")
+        run.say(f"Skipped {cents_down(due.usd6)} of {due.kind}{whose}: {reason}.")
     if skipped_usd6 := sum(due.usd6 for due in payout.skipped):
-        run.say(f"Skipped for safety: {cents(skipped_usd6)} in total. It stays claimable.")
+        run.say(f"Skipped for safety: {cents_down(skipped_usd6)} in total. It stays claimable.")
     small_usd6 = sum(due.usd6 for due in payout.below_minimum)
     if small_usd6:
         amounts = counted(len(payout.below_minimum), "amount")
-        run.say(f"Skipped {amounts} below {price(min_usd6)}, {cents(small_usd6)} in total.")
+        run.say(f"Skipped {amounts} below {price(min_usd6)}, {cents_down(small_usd6)} in total.")
     skipped = [_listed(due) | {"reason": reason} for due, reason in payout.skipped.items()]
     run.report(skipped=skipped, skippedUsd6=skipped_usd6, belowMinimumUsd6=small_usd6)
 
@@ -140,7 +140,7 @@ async def pay_holders(run: Run, cluster_id: int, min_usd6: int) -> None:
     paid_usd6 = sum(payment.usd6 for payment in paid.values())
     holders = counted(len({due.creditor for due in paid}), "holder")
     run.say(
-        f"Paid {cents(paid_usd6)} to {holders}." if paid else "Nothing was paid.",
+        f"Paid {cents_down(paid_usd6)} to {holders}." if paid else "Nothing was paid.",
         paidUsd6=paid_usd6,
         payments=list(map(_listed, paid.values())),
         gasUsed=sum(receipt.gas_used for _, receipt in sent.mined),

@@ -13,7 +13,7 @@ from rackstream.chain.plan import OutOfDate, Plan, Step
 from rackstream.chain.platform import Platform
 from rackstream.chain.sending.plans import Sent
 from rackstream.domain.errors import ContractReverted, TransactionRefused, UndecodableAnswer
-from rackstream.domain.formatting import cents, coins, counted, price
+from rackstream.domain.formatting import cents_down, coins, counted, price
 from rackstream.domain.terms import grave_risk
 from rackstream.domain.types import Address
 from rackstream.invest.holders.reader import Due, DueKind, RegisterReader
@@ -139,9 +139,9 @@ def _call(register: RegisterReader, due: Due) -> Step:
 
 def _amounts(dues: Collection[Due]) -> Iterator[str]:
     by_kind = {kind: sum(due.usd6 for due in dues if due.kind is kind) for kind in DueKind}
-    parts = ", ".join(f"{cents(usd6)} of {kind}" for kind, usd6 in by_kind.items() if usd6)
+    parts = ", ".join(f"{cents_down(usd6)} of {kind}" for kind, usd6 in by_kind.items() if usd6)
     holders = counted(len({due.creditor for due in dues}), "holder")
-    yield f"This pays {cents(sum(by_kind.values()))} to {holders}: {parts}."
+    yield f"This pays {cents_down(sum(by_kind.values()))} to {holders}: {parts}."
     yield "The money comes from the cluster’s contracts. Income that accrues meanwhile is paid too."
 
 

@@ -8,7 +8,15 @@ from decimal import Decimal
 from typing import Final
 
 from rackstream.base.tables.workbook import workbook_of
-from rackstream.domain.formatting import LAST_DATE, UNIT, cents, counted, share_count, shares, utc
+from rackstream.domain.formatting import (
+    LAST_DATE,
+    UNIT,
+    cents_down,
+    counted,
+    share_count,
+    shares,
+    utc,
+)
 from rackstream.domain.signing.codec import to_hex
 from rackstream.invest.holders.reader import Holder, Register
 from rackstream.kit.cli.tables import Table, numbers, table_of
@@ -32,7 +40,7 @@ def register_table(cluster_id: int, register: Register, *, is_today: bool) -> Ta
         cells = [holder.owner + loan, shares(holder.units), ownership]
         if holder.unclaimed_usd6 is not None:
             _, country, until = _admission(holder)
-            cells += [country, until, cents(holder.unclaimed_usd6)]
+            cells += [country, until, cents_down(holder.unclaimed_usd6)]
         table.add_row(*cells)
     return table
 
@@ -41,7 +49,7 @@ def describe_register(register: Register) -> str:
     count = sum(holder.units > 0 for holder in register.holders)
     text = f"At {utc(register.at)}: {counted(count, 'holder')}, {share_count(register.supply)}."
     if unclaimed_usd6 := sum(holder.unclaimed_usd6 or 0 for holder in register.holders):
-        text += f" Unclaimed: {cents(unclaimed_usd6)}."
+        text += f" Unclaimed: {cents_down(unclaimed_usd6)}."
     if others := len(register.holders) - count:
         text += f" This includes the money of {counted(others, 'wallet')} without shares."
     return text

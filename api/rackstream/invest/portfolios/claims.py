@@ -7,7 +7,7 @@ from typing import Any, Final
 from rackstream.chain.abi import contract_abi
 from rackstream.chain.contracts import At, ClusterShare
 from rackstream.chain.explain import explain
-from rackstream.chain.plan import NEXT_BLOCK, Plan, Step, Summary
+from rackstream.chain.plan import NEXT_BLOCK, Plan, Step
 from rackstream.chain.simulation import simulate
 from rackstream.chain.views import Log
 from rackstream.domain.errors import Conflict, ContractReverted, TransactionRefused
@@ -20,6 +20,7 @@ from rackstream.invest.portfolios.account import AccountReader, AccountReading, 
 from rackstream.invest.share_loans.plans.context import ShareLoanContext
 from rackstream.invest.share_loans.plans.lender_plans import plan_owed_payment
 from rackstream.kit.caches import in_time
+from rackstream.kit.review import Proceeds
 from rackstream.own.income.plans.claims import (
     MAX_CLAIMS,
     Claims,
@@ -135,7 +136,7 @@ async def plan_wallet_claim(
         steps,
         terms,
         later=() if is_batch else ["You sign each payment in turn."],
-        summary=Summary("Claim", "in total", claim.usd6, payments),
+        summary=Proceeds("Claim", "in total", claim.usd6, payments),
     )
 
 
@@ -178,7 +179,7 @@ async def _plan_dues(
             cluster_id = ClusterId(due.cluster_id or 0)
             payee = None if due.kind is DueKind.ASSIGNED else payees.get(cluster_id)
             paid.add(payee or account.investor.recoveries.current(cluster_id, owner))
-    return Plan(steps, terms, summary=Summary("Claim", "", usd6)), paid
+    return Plan(steps, terms, summary=Proceeds("Claim", "", usd6)), paid
 
 
 def paid_dues(logs: Sequence[Log], wallets: set[Address]) -> Iterator[tuple[DueKind, int]]:

@@ -6,7 +6,13 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
-from rackstream.domain.formatting import CENT, UNIT, dollars
+from rackstream.domain.formatting import (
+    UNIT,
+    dollars,
+    floor_cent,
+    nearest_cent,
+    nearest_dollar,
+)
 from rackstream.invest.portfolios.positions import Position, PositionKind, total_of
 
 _WHOLE_DOLLARS_USD6: Final = 100 * UNIT
@@ -27,16 +33,12 @@ class Cause(StrEnum):
     INTEREST = "interest on your loans"
     SUPPORT = "paid to lenders"
     UNCOUNTED = "from holdings of unknown cost"
-
-
-_SHOWN_ELSEWHERE: Final = (Cause.EARNED, Cause.LOST)
-"""These must read as in the tables and statements, so another cause takes the rounding's rest.
-Without such a cause, cents are shown."""
+    ROUNDING = "rounding"
 
 
 @dataclass(frozen=True)
 class GainCauses:
-    """The causes of a gain with their signed amounts, rounded so that they add up to it.
+    """The causes of a gain with their signed and rounded amounts, which add up to it.
     `lost_on` has the clusters behind the cause `LOST`."""
 
     causes: dict[Cause, int]
@@ -71,21 +73,15 @@ def explain_gain(positions: Sequence[Position]) -> GainCauses | None:
     if any(position.is_traded and position.depreciation_usd6 for position in positions):
         # The price paid above book value is written off together with the hardware.
         exact[Cause.PREMIUM] = exact.pop(Cause.DEPRECIATION, 0)
-    others = (cause for cause in Cause if cause not in _SHOWN_ELSEWHERE)
-    adjusted = max(others, key=lambda cause: abs(exact[cause]))
     is_large = any(abs(usd6) >= _WHOLE_DOLLARS_USD6 for usd6 in exact.values())
-    size, decimals = (UNIT, 0) if is_large and abs(exact[adjusted]) >= UNIT else (CENT, 2)
-    if abs(exact[adjusted]) < CENT:
-        adjusted = max(Cause, key=lambda cause: abs(exact[cause]))
-
-    def rounded(usd6: int) -> int:
-        return (usd6 + size // 2) // size * size
-
+    rounded = nearest_dollar if is_large else nearest_cent
     causes = {cause: rounded(exact[cause]) for cause in Cause}
-    causes[adjusted] += rounded(total_of(positions).shown.gain_usd6) - sum(causes.values())
+    if not is_large:
+        causes[Cause.EARNED] = floor_cent(exact[Cause.EARNED])
+    causes[Cause.ROUNDING] = rounded(total_of(positions).shown.gain_usd6) - sum(causes.values())
     shown = {cause: usd6 for cause, usd6 in causes.items() if usd6}
     lost_on = {position.cluster_id for position in positions if causes_of(position)[Cause.LOST]}
-    return GainCauses(shown, decimals, sorted(lost_on)) if shown else None
+    return GainCauses(shown, 0 if is_large else 2, sorted(lost_on)) if shown else None
 
 
 def causes_of(position: Position) -> Counter[Cause]:

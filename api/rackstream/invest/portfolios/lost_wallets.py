@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from rackstream.chain import roles
 from rackstream.chain.views import EARNED_SCALE, Block
-from rackstream.domain.formatting import dollars
+from rackstream.domain.formatting import at_least, dollars
 from rackstream.domain.types import Address, ClusterId
 from rackstream.invest.duties import recoveries
 from rackstream.invest.duties.messages import passed_on
@@ -216,7 +216,7 @@ def _loan_holdings(account: AccountReading) -> Iterator[_Holding]:
         if loan.shares or loan.uncollected_usd6:
             yield loan.history.id.cluster_id, f"{share_count(loan.shares)} in a loan wallet"
     for loan in account.lent:
-        yield loan.history.id.cluster_id, f"{dollars(loan.debt_usd6)} lent against shares"
+        yield loan.history.id.cluster_id, f"{at_least(loan.debt_usd6)} lent against shares"
 
 
 def _leases(account: AccountReading) -> Iterator[_Holding]:

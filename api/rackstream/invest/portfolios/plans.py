@@ -14,7 +14,7 @@ from rackstream.base.concurrency import map_concurrently
 from rackstream.chain.explain import HOW_TO_APPLY
 from rackstream.chain.plan import NEXT_BLOCK, Plan, Step, Summary
 from rackstream.chain.views import Block
-from rackstream.domain.formatting import UNIT, cents, dollars, percent, price
+from rackstream.domain.formatting import UNIT, at_least, cents_down, dollars, percent, price
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.domain.terms import Risk, prefixed, risks_in
 from rackstream.domain.types import Address, ClusterId
@@ -129,18 +129,19 @@ class Proposal:
         if self.earlier:
             notes.append(
                 f"This purchase of {price(purchase.budget_usd6)} has already bought shares for"
-                f" {cents(self.spent_usd6)}. To buy as much again, give the new purchase a name."
+                f" {at_least(self.spent_usd6)}. To buy as much again, give the new purchase a name."
             )
         if self.takes:
             notes.append(
-                f"You pay {cents(self.cost_usd6)}. No operator gets more than"
+                f"You pay {at_least(self.cost_usd6)}. No operator gets more than"
                 f" {dollars(purchase.cap_usd6)} ({purchase.cap_percent} %) of this purchase."
                 " Each trade is final, even if a later one fails."
             )
         if self.unplaced_usd6 >= MIN_TRADE_USD6:
             notes.append(
-                f"{cents(self.unplaced_usd6)} stays in your wallet: the open offers, the holding"
-                f" rules and the cap of {purchase.cap_percent} % for each operator allow no more."
+                f"{cents_down(self.unplaced_usd6)} stays in your wallet: the open offers, the"
+                f" holding rules and the cap of {purchase.cap_percent} % for each operator allow no"
+                " more."
             )
             if cap := self.sufficient_cap_percent:
                 notes.append(f"So few operators sell that only a cap of {cap} % can spend it all.")
@@ -228,7 +229,7 @@ class PurchasePlanner:
         if not proposal.takes:
             return Plan(note="\n".join(["Nothing is bought.", *proposal.notes]))
         terms = [
-            f"Cluster {cluster.id}: {cents(cost_of(takes))}"
+            f"Cluster {cluster.id}: {at_least(cost_of(takes))}"
             f" ({percent(cost_of(takes), purchase.budget_usd6)}), {cluster.gpu_model} in"
             f" {cluster.region}, operated by {' and '.join(cluster.operators)}."
             for cluster, takes in proposal.takes.items()

@@ -15,7 +15,7 @@ from dataclasses import dataclass, fields, replace
 from enum import StrEnum
 from typing import Any, NamedTuple
 
-from rackstream.domain.formatting import cents, nearest_cent
+from rackstream.domain.formatting import at_least, ceil_cent, cents, floor_cent, nearest_cent
 from rackstream.domain.revenue.balance_sheet import BalanceSheet
 from rackstream.domain.types import BPS, Address, ClusterId
 from rackstream.finance.loans.reader.vehicles import PriceDivision
@@ -64,19 +64,20 @@ class ClusterValue(NamedTuple):
 
 
 class ShownSum(NamedTuple):
-    """A position's figures in whole cents, with the gain that they add up to. Loans against the
-    account's shares appear only in `borrowed_usd6`, net of repayments."""
+    """A position's figures in whole cents, each rounded as its kind is. Loans against the account's
+    shares appear only in `borrowed_usd6`, net of repayments."""
 
-    value_usd6: int
+    invested_usd6: int
+    sold_or_repaid_usd6: int
+    income_usd6: int
     taken_out_usd6: int
     borrowed_usd6: int
-    invested_usd6: int
     transferred_usd6: int
-
-    @property
-    def gain_usd6(self) -> int:
-        got_usd6 = self.value_usd6 + self.taken_out_usd6 + self.borrowed_usd6
-        return got_usd6 - self.invested_usd6 - self.transferred_usd6
+    book_usd6: int
+    bid_usd6: int
+    worth_usd6: int
+    value_usd6: int
+    gain_usd6: int
 
     @property
     def terms(self) -> dict[str, int]:
@@ -86,6 +87,9 @@ class ShownSum(NamedTuple):
             terms["+ Borrowed, net" if usd6 > 0 else "− Interest paid"] = abs(usd6)
         if self.invested_usd6 and (usd6 := self.transferred_usd6):
             terms["− Transferred in" if usd6 > 0 else "+ Transferred out"] = abs(usd6)
+        got_usd6 = self.value_usd6 + self.taken_out_usd6 + self.borrowed_usd6
+        if usd6 := self.gain_usd6 - (got_usd6 - self.invested_usd6 - self.transferred_usd6):
+            terms["+ Rounding" if usd6 > 0 else "− Rounding"] = abs(usd6)
         return terms
 
 
@@ -238,12 +242,20 @@ class Position:
 
     @property
     def shown(self) -> ShownSum:
+        # A debt has a negative worth, and is payable.
+        valued = floor_cent if self.kind is PositionKind.BORROWED else nearest_cent
         return ShownSum(
-            value_usd6=nearest_cent(self.current_value_usd6),
-            taken_out_usd6=nearest_cent(self.received_usd6 - self.waiting_usd6),
-            borrowed_usd6=nearest_cent(self.borrowed_usd6 - self.repaid_usd6),
-            invested_usd6=nearest_cent(self.invested_usd6),
+            invested_usd6=ceil_cent(self.invested_usd6),
+            sold_or_repaid_usd6=floor_cent(self.sold_or_repaid_usd6),
+            income_usd6=floor_cent(self.income_usd6),
+            taken_out_usd6=floor_cent(self.received_usd6 - self.waiting_usd6),
+            borrowed_usd6=floor_cent(self.borrowed_usd6 - self.repaid_usd6),
             transferred_usd6=nearest_cent(self.transferred_usd6),
+            book_usd6=valued(self.book_usd6),
+            bid_usd6=floor_cent(self.bid_usd6),
+            worth_usd6=valued(self.worth_usd6),
+            value_usd6=valued(self.current_value_usd6),
+            gain_usd6=nearest_cent(self.worth_usd6 + self._net_cash_usd6 - self.transferred_usd6),
         )
 
     @property
@@ -264,6 +276,12 @@ def total_of(positions: Sequence[Position]) -> Position:
         is_in_default=any(position.is_in_default for position in positions),
         **sums,
     )
+
+
+def rounding_of(positions: Sequence[Position]) -> ShownSum:
+    """Return the line "Rounding" of a table of positions: what their rows lack of the total."""
+    columns = zip(total_of(positions).shown, *(row.shown for row in positions), strict=True)
+    return ShownSum(*(total_usd6 - sum(rows_usd6) for total_usd6, *rows_usd6 in columns))
 
 
 def held_units(account: AccountReading) -> Counter[ClusterId]:
@@ -303,7 +321,7 @@ def _cover_notes(loans: Sequence[LoanPosition]) -> list[str]:
         return []
     covers = [loan.cover_usd6 for loan in loans if loan.cover_usd6 is not None]
     worth = f"worth {cents(sum(covers))}" if len(covers) == len(loans) else "of unknown value"
-    return [KeyNote(f"{cents(debt_usd6)} is owed, against collateral {worth}.")]
+    return [KeyNote(f"{at_least(debt_usd6)} is owed, against collateral {worth}.")]
 
 
 def value_borrowing(account: AccountReading) -> Iterator[Position]:

@@ -15,7 +15,7 @@ from rackstream.chain import roles
 from rackstream.chain.contracts.totals import MissingEvents
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import ClusterStatus
-from rackstream.domain.formatting import UNIT
+from rackstream.domain.formatting import UNIT, floor_cent, nearest_cent
 from rackstream.domain.revenue.balance_sheet import BalanceSheet
 from rackstream.domain.revenue.stream.growing_amount import grown
 from rackstream.domain.types import Address, ClusterId
@@ -38,6 +38,8 @@ from rackstream.own.clusters.reader.figures import paid_to_holders
 from rackstream.own.income.sources import PayerReader
 
 PARALLEL: Final = 16
+
+_BOOK_VALUE: Final = "Book value"
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,10 +102,16 @@ class Valuation:
     @property
     def amounts(self) -> dict[str, int]:
         """The portfolio's book value, claimable money and expected income, by label."""
-        amounts = {"Book value": self.book_usd6, "Ready to claim": self.claimable_usd6}
+        amounts = {_BOOK_VALUE: self.book_usd6, "Ready to claim": self.claimable_usd6}
         if self.income_per_day_usd6 is not None:
             amounts["Expected per day"] = self.income_per_day_usd6
         return amounts
+
+    @property
+    def shown(self) -> dict[str, int]:
+        """`amounts` in whole cents. All but the book value are income."""
+        shown = {label: floor_cent(usd6) for label, usd6 in self.amounts.items()}
+        return shown | {_BOOK_VALUE: nearest_cent(self.book_usd6)}
 
     @property
     def rate(self) -> DailyRate | None:

@@ -5,14 +5,29 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from rackstream.domain.formatting import CENT, cents, dollars, percent, price, shares, yearly
+from rackstream.domain.formatting import (
+    CENT,
+    cents,
+    cents_down,
+    dollars,
+    percent,
+    price,
+    shares,
+    yearly,
+)
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.invest.portfolios.account import AccountReading
 from rackstream.invest.portfolios.gain_causes import explain_gain
 from rackstream.invest.portfolios.holdings.worth import Basis
 from rackstream.invest.portfolios.market.bids import open_bids
 from rackstream.invest.portfolios.market.offer_table import open_bids_table, open_offers_table
-from rackstream.invest.portfolios.positions import Position, PositionKind, total_of
+from rackstream.invest.portfolios.positions import (
+    Position,
+    PositionKind,
+    ShownSum,
+    rounding_of,
+    total_of,
+)
 from rackstream.invest.portfolios.reader import Valuation
 from rackstream.invest.portfolios.returns.annual import AnnualReturn
 from rackstream.invest.portfolios.wallet import WalletState
@@ -20,13 +35,13 @@ from rackstream.invest.share_loans.reader.positions import LoanPosition
 from rackstream.invest.share_loans.tables import collateral_table
 from rackstream.kit.cli.parts import Details, Part
 from rackstream.kit.cli.tables import Table, numbers, table_of, text_cell
-from rackstream.kit.web.filters import money
 from rackstream.own.clusters.reader.blocks import ClusterReading
 from rackstream.own.income.gpu_state import GpuState
 from rackstream.own.income.tables import cluster_name, portfolio_table
 from rackstream.sell.leases.descriptions import describe_cost
 
 _AMOUNTS: Final = ("invested", "sold or repaid", "earned", "worth")
+_TOTAL: Final = "all"
 
 _HOLDINGS: Final = {
     PositionKind.SHARES: "0",
@@ -88,50 +103,63 @@ class PortfolioScreen:
         table.optional = ("id", "if sold now")
         if not any(position.sold_or_repaid_usd6 for position in positions):
             table.optional += ("sold or repaid",)
-        total = total_of(positions)
-        for position, gain_usd6 in zip(positions, _gains_in_cents(positions), strict=True):
-            cluster = self.clusters[position.cluster_id]
-            table.add_row(
-                str(cluster.id),
-                text_cell(cluster_name(cluster)),
-                shares(position.units) if position.units else _HOLDINGS[position.kind],
-                *_amounts(position, gain_usd6),
-                self.states[cluster.id].cell,
-            )
-        if len(positions) > 1:
-            totals = ("", "all", "", *_amounts(total, total.shown.gain_usd6))
-            table.add_row(*(f"[bold]{cell}[/]" for cell in totals))
+        for subject, amounts in amount_rows(positions):
+            if isinstance(subject, Position):
+                cluster = self.clusters[subject.cluster_id]
+                table.add_row(
+                    str(cluster.id),
+                    text_cell(cluster_name(cluster)),
+                    shares(subject.units) if subject.units else _HOLDINGS[subject.kind],
+                    *amounts,
+                    self.states[cluster.id].cell,
+                )
+            else:
+                style = "bold" if subject == _TOTAL else "dim"
+                table.add_row(*(f"[{style}]{cell}[/]" for cell in ("", subject, "", *amounts)))
         lines = list(remarks(positions))
-        if (usd6 := total.shown.borrowed_usd6) > 0:
+        if (usd6 := total_of(positions).shown.borrowed_usd6) > 0:
             lines.append(f"The gain counts the {cents(usd6)} that you borrowed and did not repay.")
         table.caption = "\n".join(map(text_cell, lines))
         return table
 
 
-def _amounts(position: Position, gain_usd6: int) -> list[str]:
-    sold = cents(position.bid_usd6) if position.has_market else "no market"
-    gain = f"+{cents(gain_usd6)}" if gain_usd6 > 0 else cents(gain_usd6)
+def amount_rows(positions: Sequence[Position]) -> Iterator[tuple[Position | str, list[str]]]:
+    """Yield each position with its amounts, then the lines that add them up, with their labels."""
+    yield from ((position, _amounts(position)) for position in positions)
+    if len(positions) > 1:
+        rounding = _columns(rounding_of(positions))
+        if any(rounding):
+            yield "Rounding", [dollars(usd6) if usd6 else "" for usd6 in rounding]
+        yield _TOTAL, _amounts(total_of(positions))
+
+
+def _columns(shown: ShownSum) -> list[int]:
     return [
-        cents(position.invested_usd6),
-        cents(position.sold_or_repaid_usd6),
-        money(position.income_usd6),
-        cents(position.worth_usd6),
-        sold,
-        "–" if position.current_gain_usd6 is None else gain,
+        shown.invested_usd6,
+        shown.sold_or_repaid_usd6,
+        shown.income_usd6,
+        shown.worth_usd6,
+        shown.bid_usd6,
+        shown.gain_usd6,
     ]
 
 
-def _gains_in_cents(positions: Sequence[Position]) -> Iterator[int]:
-    """Round the holdings' gains so that they add up to the total's. An unknown gain is zero."""
-    total = total_of([position for position in positions if position.current_gain_usd6 is None])
-    shown_usd6 = 0
-    for position in positions:
-        if position.current_gain_usd6 is None:
-            yield 0
-            continue
-        total = total_of([total, position])
-        yield total.shown.gain_usd6 - shown_usd6
-        shown_usd6 = total.shown.gain_usd6
+def _amounts(position: Position) -> list[str]:
+    shown = position.shown
+    invested, sold_or_repaid, _, worth, bid, gain = map(dollars, _columns(shown))
+    if position.current_gain_usd6 is None:
+        gain = "–"
+    elif shown.gain_usd6 > 0:
+        gain = f"+{gain}"
+    earned = cents_down(position.income_usd6)
+    return [
+        invested,
+        sold_or_repaid,
+        earned,
+        worth,
+        bid if position.has_market else "no market",
+        gain,
+    ]
 
 
 def _basis(position: Position, basis: Basis) -> str:
@@ -201,6 +229,8 @@ def _converted(valuation: Valuation) -> Iterator[Part]:
         table = table_of(f"In {rates.currency}", "figure")
         numbers(table, "dollars", rates.currency)
         for label, usd6 in valuation.amounts.items():
-            table.add_row(label, dollars(usd6), rates.format(valuation.convert_down(usd6)))
+            table.add_row(
+                label, dollars(valuation.shown[label]), rates.format(valuation.convert_down(usd6))
+            )
         table.caption = text_cell(valuation.rate_note)
         yield table

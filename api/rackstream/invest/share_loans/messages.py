@@ -9,8 +9,9 @@ from rackstream.chain.plan import Summary
 from rackstream.domain.errors import Conflict
 from rackstream.domain.formatting import (
     at_least,
+    ceil_cent,
     cents,
-    nearest_cent,
+    cents_down,
     percent,
     price,
     rough_price,
@@ -23,6 +24,7 @@ from rackstream.invest.share_loans.contract import LoanOffer, RepaymentSource
 from rackstream.invest.share_loans.reader.positions import LoanPhase, LoanPosition
 from rackstream.invest.trades.messages import share_count
 from rackstream.invest.trades.reader import short_id
+from rackstream.kit.review import Proceeds
 
 _Sentence = Callable[[Mapping[str, Any]], str]
 
@@ -104,7 +106,7 @@ def describe_quote(offer: LoanOffer, amount_usd6: int, *, pledged: int, debt_usd
     cost = f"and pay {interest} of interest in 30 days."
     if not debt_usd6:
         return f"You pledge {share_count(pledged)}, {cost}"
-    received = cents(amount_usd6 - debt_usd6)
+    received = cents_down(amount_usd6 - debt_usd6)
     return f"You receive {received}. You pledge {share_count(pledged)} in all, {cost}"
 
 
@@ -143,12 +145,12 @@ def summarise_borrowing(
         ("Time to repay, if the lender asks", f"{offer.notice_days} days"),
     ]
     if debt_usd6:
-        repaid_usd6 = nearest_cent(debt_usd6)
+        repaid_usd6 = ceil_cent(debt_usd6)
         facts[:0] = [
             ("Repays your present loan", cents(repaid_usd6)),
             ("You receive", cents(max(amount_usd6 - repaid_usd6, 0))),
         ]
-    return Summary("Borrow", "against shares of", amount_usd6, facts, offer.cluster_id)
+    return Proceeds("Borrow", "against shares of", amount_usd6, facts, offer.cluster_id)
 
 
 def warn_part_repayment(position: LoanPosition, left_usd6: int) -> list[Risk]:
@@ -193,7 +195,7 @@ def describe_outcome(events: Iterable[DecodedEvent]) -> str:
 def describe_receipt(borrowed: DecodedEvent) -> str:
     """Describe a new loan on a page, whose reader is the borrower."""
     fields = borrowed.fields
-    text = f"You received {cents(fields['paidOutUsd6'])}"
+    text = f"You received {cents_down(fields['paidOutUsd6'])}"
     if fields["shares"]:
         text += f", and {share_count(fields['shares'])} went to your loan wallet"
     if fields["paidOutUsd6"] < fields["amountUsd6"]:

@@ -4,7 +4,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple
 
-from rackstream.domain.formatting import cents, share_count
+from rackstream.domain.formatting import at_least, cents_down, share_count
 from rackstream.invest.share_loans.reader.book import LoanEntry
 from rackstream.invest.share_loans.reader.positions import LoanPosition
 from rackstream.invest.trades.messages import estimate
@@ -43,14 +43,14 @@ def _describe_sales(sales: Sequence[LoanEntry], whose: str, count: Callable[[int
     units = sum(sale.event.fields["shares"] for sale in sales)
     usd6 = sum(sale.event.fields["amountUsd6"] for sale in sales)
     return (
-        f"Buyers took {count(units)} of {whose} collateral for {cents(usd6)}, at"
+        f"Buyers took {count(units)} of {whose} collateral for {cents_down(usd6)}, at"
         f" {estimate(average_of(units, usd6))} per share."
     )
 
 
 def _describe_rest(loan: LoanPosition, last_sale: LoanEntry, count: Callable[[int], str]) -> str:
     if loan.debt_usd6:
-        return f"You still owe {cents(loan.debt_usd6)}, against {count(loan.shares)}."
+        return f"You still owe {at_least(loan.debt_usd6)}, against {count(loan.shares)}."
     entries = loan.history.entries
     later = (entry.event for entry in entries[entries.index(last_sale) :])
     released = sum(event.fields["shares"] for event in later if event.name == "Released")

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from rackstream.domain.formatting import cents, counted, price, shares, utc
+from rackstream.domain.formatting import at_least, counted, price, shares, utc
 from rackstream.invest.share_loans.messages import describe_event, describe_phase, rate
 from rackstream.invest.share_loans.reader.positions import (
     FundedLoanOffer,
@@ -129,7 +129,7 @@ def collateral_table(loans: Sequence[LoanPosition]) -> Table:
         table.add_row(
             str(loan.history.id.cluster_id),
             shares(loan.shares),
-            cents(loan.debt_usd6),
+            at_least(loan.debt_usd6),
             cover_cell(loan.cover_usd6, loan.debt_usd6),
             money(loan.uncollected_usd6),
             loan.phase,

@@ -21,13 +21,18 @@ from rackstream.chain.client import ChainClient
 from rackstream.chain.platform import Platform
 from rackstream.chain.scanning.restart import with_restart
 from rackstream.domain.errors import ConfigurationError, InvalidInput, RackstreamError
-from rackstream.domain.formatting import cents, counted, mid_sentence
+from rackstream.domain.formatting import cents_down, counted, dollars, mid_sentence
 from rackstream.domain.signing.codec import parse_address
 from rackstream.domain.types import Address
 from rackstream.invest.portfolios.rate_file import find_rates
 from rackstream.invest.statement.all_holders import SUMMARY, Export
 from rackstream.invest.statement.files import KINDS, kind_of, write, write_json
-from rackstream.invest.statement.income_statement import Amounts, IncomeStatement, parse_period
+from rackstream.invest.statement.income_statement import (
+    Amounts,
+    IncomeStatement,
+    parse_period,
+    total_in_cents,
+)
 from rackstream.invest.statement.reader import StatementReader
 from rackstream.kit.cli.accounts import UnknownAccount, find_signer
 from rackstream.kit.service.command import load_settings, service_parser
@@ -140,22 +145,22 @@ def _write(statement: IncomeStatement, kind: str, path: Path | None) -> None:
     days = f"{period.first} to {period.last}"
     if statement.until == statement.block_at:
         days = f"{period.name} until {statement.until:%Y-%m-%d %H:%M %Z}"
-    to_stream = f"{cents(statement.to_stream_usd6)} still to stream"
+    to_stream = f"{cents_down(statement.to_stream_usd6)} still to stream"
     print(f"{days}: {_totals(statement.income, _in_dollars)}, {to_stream}")
     if capital := statement.capital:
         print(f"Not income: {_totals(capital, _in_dollars)}")
     print(f"written to {' and '.join(map(str, files))}")
     if rates := statement.rates:
-        converted = _totals(statement.income, lambda rows: rates.format(rates.total_down(rows)))
+        converted = _totals(statement.income, lambda _, rows: rates.format(rates.total_down(rows)))
         print(f"In {rates.currency}: {converted}. {statement.rate_note}")
 
 
-def _totals(totals: Mapping[str, Amounts], show: Callable[[Amounts], str]) -> str:
-    return ", ".join(f"{show(rows)} {mid_sentence(label)}" for label, rows in totals.items())
+def _totals(totals: Mapping[str, Amounts], show: Callable[[str, Amounts], str]) -> str:
+    return ", ".join(f"{show(label, rows)} {mid_sentence(label)}" for label, rows in totals.items())
 
 
-def _in_dollars(amounts: Amounts) -> str:
-    return cents(sum(usd6 for _, usd6 in amounts))
+def _in_dollars(label: str, amounts: Amounts) -> str:
+    return dollars(total_in_cents(label, amounts))
 
 
 if __name__ == "__main__":

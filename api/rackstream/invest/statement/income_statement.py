@@ -17,7 +17,7 @@ from zoneinfo import ZoneInfo
 
 from rackstream.base.tables.zones import find_zone
 from rackstream.domain.errors import InvalidInput, Malformed, OutOfRange
-from rackstream.domain.formatting import counted
+from rackstream.domain.formatting import ceil_cent, counted, floor_cent, nearest_cent
 from rackstream.domain.types import Address, ClusterId, Digest
 from rackstream.invest.portfolios.earnings import Source
 from rackstream.invest.portfolios.holdings.movements import Movement
@@ -41,6 +41,16 @@ _TRADE_TOTALS: Final = {
     EntryKind.LOAN: "Loans to clusters",
     EntryKind.SUPPORT: "Debt payments",
 }
+_INTEREST_PAID: Final = "Interest paid"
+_CAPITAL_LOST: Final = "Capital lost"
+_ROUNDINGS: Final = {_INTEREST_PAID: ceil_cent, _CAPITAL_LOST: nearest_cent}
+"""All other totals are received, or are payments with a minus sign."""
+
+
+def total_in_cents(label: str, amounts: Amounts) -> int:
+    """Add up one of a statement's `income` or `capital`, and round it as its kind is."""
+    rounded = _ROUNDINGS.get(label, floor_cent)
+    return rounded(sum(usd6 for _, usd6 in amounts))
 
 
 class PaymentKind(StrEnum):
@@ -239,7 +249,7 @@ class IncomeStatement:
         tables = self.amounts
         interest = {
             "Interest claimed": self._paid_as(PaymentKind.LOAN_INTEREST),
-            "Interest paid": tables["interest paid"],
+            _INTEREST_PAID: tables["interest paid"],
         }
         return {
             "Earned": tables["earned"],
@@ -258,7 +268,7 @@ class IncomeStatement:
         }
         found["Principal repaid"] = self._paid_as(PaymentKind.LOAN_PRINCIPAL)
         found["Proceeds of GPUs"] = self._paid_as(PaymentKind.CAPITAL)
-        found["Capital lost"] = [(day, -usd6) for day, usd6 in self.amounts["losses"]]
+        found[_CAPITAL_LOST] = [(day, -usd6) for day, usd6 in self.amounts["losses"]]
         return {label: amounts for label, amounts in found.items() if amounts}
 
     def _paid_as(self, kind: PaymentKind) -> Amounts:

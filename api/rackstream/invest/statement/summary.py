@@ -1,7 +1,7 @@
 """Lays out a statement for people. The workbook's first sheet and the printable page show it.
 
-Amounts are in whole cents that add up. Along a row, the running total is rounded. Down a column, a
-line "Rounding" has the cents that are left over.
+Each amount is rounded to whole cents on its own, as it is on every other screen. A line "Rounding"
+has the cents that a column leaves over, and a column "Rounding" those that the months leave over.
 """
 
 from collections.abc import Iterator, Sequence
@@ -9,10 +9,17 @@ from dataclasses import dataclass, replace
 from datetime import date
 from decimal import Decimal
 from enum import Enum, auto
-from itertools import accumulate, pairwise
+from itertools import pairwise
 from typing import Final, NamedTuple
 
-from rackstream.domain.formatting import CENT, dollars, nearest_cent, one_line, yearly
+from rackstream.domain.formatting import (
+    CENT,
+    UNIT,
+    dollars,
+    floor_cent,
+    one_line,
+    yearly,
+)
 from rackstream.invest.portfolios.ledger import EntryKind
 from rackstream.invest.portfolios.rates import MISSING
 from rackstream.invest.statement.cluster_months import Figures
@@ -20,6 +27,7 @@ from rackstream.invest.statement.income_statement import (
     Amounts,
     ClusterMonths,
     IncomeStatement,
+    total_in_cents,
 )
 from rackstream.invest.statement.tables import decimal
 from rackstream.kit.web.filters import date_of
@@ -57,11 +65,12 @@ _UNKNOWN: Final = "–"
 
 
 class Line(NamedTuple):
-    """A row of a table. A result follows from the lines above it."""
+    """A row of a table. A result follows from the lines above it. A flow's months add up."""
 
     label: str
     cells: Sequence[Cell]
     is_result: bool = False
+    is_flow: bool = False
 
 
 @dataclass(frozen=True)
@@ -132,7 +141,7 @@ _OWN_TO_STREAM: Final = _Term(
 
 
 def summary_of(statement: IncomeStatement) -> Summary:
-    sections = [_income(statement), _capital(statement), _movements(statement)]
+    sections = [_income(statement), _capital(statement), _movements(statement), _claims(statement)]
     for cluster in statement.clusters:
         sections += _cluster_sections(cluster)
     return Summary(
@@ -164,12 +173,13 @@ def _income(statement: IncomeStatement) -> Section:
     )
     opening_usd6 = sum(balance.opening_usd6 for balance in statement.balances)
     closing_usd6 = opening_usd6 + statement.earned_usd6 - statement.claimed_usd6
-    terms_usd6 = statement.earned_usd6, opening_usd6, -statement.claimed_usd6
+    shown_usd6 = floor_cent(statement.earned_usd6) + floor_cent(opening_usd6)
+    shown_usd6 -= floor_cent(statement.claimed_usd6)
     lines = [
         earned._replace(label="Earned by your shares", is_result=True),
         Line("plus unclaimed at the start", [_dollars(opening_usd6)]),
         claimed._replace(label="less claimed"),
-        *_rounding([nearest_cent(closing_usd6) - sum(map(nearest_cent, terms_usd6))]),
+        *_rounding([floor_cent(closing_usd6) - shown_usd6]),
         Line("Unclaimed at the end", [_dollars(closing_usd6)], is_result=True),
         Line(_OWN_TO_STREAM.label, [_dollars(statement.to_stream_usd6)], is_result=True),
         *(line._replace(is_result=True) for line in interest),
@@ -203,12 +213,30 @@ def _movements(statement: IncomeStatement) -> Section:
     return Section("Your trades and transfers", ["Shares", "US dollars"], lines)
 
 
+def _claims(statement: IncomeStatement) -> Section:
+    """List each payout of income, oldest first."""
+    claims = [payout for payout in statement.paid if payout.is_claim]
+    lines = [
+        Line(
+            f"{date_of(claim.at.date())}, {claim.at:%H:%M}: {claim.kind},"
+            f" {one_line(claim.share.symbol)}",
+            [_dollars(claim.amount_usd6)],
+        )
+        for claim in claims
+    ]
+    if len(claims) > 1:
+        shown_usd6 = sum(floor_cent(claim.amount_usd6) for claim in claims)
+        lines += _rounding([floor_cent(statement.claimed_usd6) - shown_usd6])
+        lines.append(Line("All claims", [_dollars(statement.claimed_usd6)], is_result=True))
+    return Section("Your claims", ["US dollars"], lines)
+
+
 def _currencies(statement: IncomeStatement) -> list[str]:
     return ["US dollars", statement.rates.currency] if statement.rates else ["US dollars"]
 
 
 def _total(statement: IncomeStatement, label: str, amounts: Amounts) -> Line:
-    cells: list[Cell] = [_dollars(sum(usd6 for _, usd6 in amounts))]
+    cells: list[Cell] = [_dollars(total_in_cents(label, amounts))]
     if rates := statement.rates:
         total = rates.total_down(amounts)
         cells.append(MISSING if total is None else _number(total))
@@ -222,6 +250,13 @@ def _cluster_sections(cluster: ClusterMonths) -> list[Section]:
     heads = [f"{date.fromisoformat(f'{month}-01'):%b %Y}" for month in cluster.months]
     lines = list(_cluster_lines([*cluster.months.values(), cluster.total]))
     starts = range(0, len(heads), MONTHS_PER_TABLE)
+    left_over = [_months_rounding(line) for line in lines]
+    if any(isinstance(cell, Figure) and cell.value for cell in left_over):
+        heads.append("Rounding")
+        lines = [
+            line._replace(cells=[*line.cells[:-1], cell, line.cells[-1]])
+            for line, cell in zip(lines, left_over, strict=True)
+        ]
     heads.append("Whole period")
     sections = [
         Section(
@@ -233,6 +268,14 @@ def _cluster_sections(cluster: ClusterMonths) -> list[Section]:
     ]
     sections[-1] = replace(sections[-1], note=_CLUSTER_NOTE)
     return sections
+
+
+def _months_rounding(line: Line) -> Cell:
+    """Return what the months of a flow lack of its total. Empty for other lines."""
+    if not line.is_flow:
+        return ""
+    *months, total = (cell.value for cell in line.cells if isinstance(cell, Figure))
+    return _dollars(int((total - sum(months)) * UNIT))
 
 
 def _cluster_lines(columns: Sequence[Figures]) -> Iterator[Line]:
@@ -267,16 +310,13 @@ def _continued_sum(terms: Sequence[_Term], columns: Sequence[Figures]) -> Iterat
 
 
 def _line(term: _Term, columns: Sequence[Figures], *, is_result: bool = False) -> Line:
-    return Line(term.label, list(map(_dollars, _in_cents(term, columns))), is_result)
+    cells = list(map(_dollars, _in_cents(term, columns)))
+    return Line(term.label, cells, is_result, is_flow=term.kind is _Kind.FLOW)
 
 
 def _in_cents(term: _Term, columns: Sequence[Figures]) -> list[int]:
-    """Round a term's amounts to whole cents. The months of a flow add up to its total."""
-    amounts_usd6 = [term.sign * getattr(column, term.field) for column in columns]
-    if term.kind is _Kind.BALANCE:
-        return list(map(nearest_cent, amounts_usd6))
-    running = [nearest_cent(usd6) for usd6 in accumulate(amounts_usd6[:-1], initial=0)]
-    return [*(after - before for before, after in pairwise(running)), running[-1]]
+    """Round a term's amounts down to whole cents, because somebody receives each of them."""
+    return [term.sign * floor_cent(getattr(column, term.field)) for column in columns]
 
 
 def _rounding(amounts_usd6: Sequence[int]) -> list[Line]:
@@ -284,7 +324,7 @@ def _rounding(amounts_usd6: Sequence[int]) -> list[Line]:
 
 
 def _dollars(usd6: int) -> Figure:
-    rounded_usd6 = nearest_cent(usd6)
+    rounded_usd6 = floor_cent(usd6)
     value = Decimal(rounded_usd6 // CENT).scaleb(-2)
     return Figure(value, dollars(rounded_usd6).replace("-", "−"), '"$"#,##0.00')
 

@@ -128,10 +128,10 @@ def _put_section(sheet: Worksheet, line: int, section: Section) -> int:
     for cell in _put_row(sheet, line, [section.title, *section.heads]):
         cell.font = bold
         cell.fill = shade
-    for label, figures, is_result in section.lines:
+    for row in section.lines:
         line += 1
-        for cell in _put_row(sheet, line, [label, *figures]):
-            if is_result:
+        for cell in _put_row(sheet, line, [row.label, *row.cells]):
+            if row.is_result:
                 cell.font = bold
                 cell.border = rule
     return line + 1

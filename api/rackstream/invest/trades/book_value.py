@@ -17,7 +17,7 @@ from rackstream.domain.types import BPS, EPOCH_SECONDS, Epoch
 from rackstream.finance.loans.reader.loans import depreciated_down
 from rackstream.invest.notices.reader import NoticeReader
 from rackstream.invest.notices.trouble import expected_price
-from rackstream.invest.trades.messages import estimate
+from rackstream.invest.trades.messages import estimate, total
 from rackstream.own.clusters.reader.blocks import BlockReader
 
 LARGE_PREMIUM_PERCENT: Final = 50
@@ -79,7 +79,7 @@ class BookValue:
         return sum(max(usd6 - units * self.usd6 // UNIT, 0) for units, usd6 in purchases)
 
     def describe_deal(self, price_usd6: int, cost_usd6: int, *, buys: bool) -> str:
-        cost = cents(cost_usd6)
+        cost = total(cost_usd6, buys=buys)
         worth = cents(cost_usd6 * self.usd6 // max(price_usd6, 1))
         return f"You {'pay' if buys else 'get'} {cost} for shares with a book value of {worth}."
 

@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from rackstream.chain.contracts import ZERO_ADDRESS
-from rackstream.domain.formatting import cents, counted, share_count
+from rackstream.domain.formatting import cents_down, counted, share_count
 from rackstream.domain.types import Address
 from rackstream.invest.trades.reader import PostedShareOffer, TradeBook
 
@@ -109,5 +109,5 @@ def describe_progress(allocations: Sequence[Allocation]) -> str:
     text = f"Paid in full: {paid:,} of {counted(listed, 'investor')}."
     if bought := sum(row.bought for row in allocations):
         usd6 = sum(row.paid_usd6 for row in allocations)
-        text += f" You have received {cents(usd6)} for {share_count(bought)}."
+        text += f" You have received {cents_down(usd6)} for {share_count(bought)}."
     return text

@@ -9,13 +9,14 @@ from rackstream.chain.contracts import DecodedEvent
 from rackstream.chain.explain import HOW_TO_APPLY, Reverts
 from rackstream.chain.plan import Summary
 from rackstream.domain.errors import Conflict
-from rackstream.domain.formatting import UNIT, cents, price, shares, utc
+from rackstream.domain.formatting import UNIT, at_least, cents, cents_down, price, shares, utc
 from rackstream.domain.formatting import share_count as share_count
 from rackstream.domain.terms import Risk, grave_risk, restatement
 from rackstream.domain.types import EPOCH_SECONDS, Address
 from rackstream.invest.trades.contract import ShareOffer
 from rackstream.invest.trades.orders import Order, Take, average_of, cost_of, units_of
 from rackstream.invest.trades.reader import PostedShareOffer, Quotes, short_id
+from rackstream.kit.review import Proceeds
 from rackstream.own.shares.contract import NOT_ADMITTED
 
 RETIRED: Final = "The cluster is retired: its shares are no longer traded."
@@ -64,6 +65,11 @@ class TradeRefused(Conflict):
 def estimate(usd6: int) -> str:
     """Format an estimated value in cents, or with four decimals if it is below a dollar."""
     return cents(usd6) if usd6 >= UNIT else price(round(usd6, -2))
+
+
+def total(usd6: int, *, buys: bool) -> str:
+    """Format a trade's total, which a buyer pays and a seller receives."""
+    return at_least(usd6) if buys else cents_down(usd6)
 
 
 def describe_offer(offer: ShareOffer) -> str:
@@ -129,8 +135,8 @@ def describe_order(order: Order, takes: Sequence[Take]) -> str:
     units = units_of(takes)
     usd6 = cost_of(takes)
     return restatement(
-        f"In total you {verb} {share_count(units)} for"
-        f" {cents(usd6)}, at an average of {price(average_of(units, usd6))} per share."
+        f"In total you {verb} {share_count(units)} for {total(usd6, buys=order.is_purchase)},"
+        f" at an average of {price(average_of(units, usd6))} per share."
     )
 
 
@@ -138,7 +144,7 @@ def summarise_trade(cluster_id: int, units: int, usd6: int, *, buys: bool) -> Su
     lot = f"{share_count(units)} at {price(average_of(units, usd6))}"
     if buys:
         return Summary("Buy", "shares of", usd6, [("You get", lot)], cluster_id)
-    return Summary("Sell", "shares of", usd6, [("You sell", lot)], cluster_id)
+    return Proceeds("Sell", "shares of", usd6, [("You sell", lot)], cluster_id)
 
 
 def summarise_offer(offer: ShareOffer) -> Summary:
@@ -151,7 +157,8 @@ def summarise_offer(offer: ShareOffer) -> Summary:
     if offer.reserved_for:
         facts.append(("Only for", offer.taker))
     subject = f"to {'sell' if offer.is_sale else 'buy'} shares of"
-    return Summary("Offer", subject, offer.quote_usd6(offer.shares), facts, offer.cluster_id)
+    kind = Proceeds if offer.is_sale else Summary
+    return kind("Offer", subject, offer.quote_usd6(offer.shares), facts, offer.cluster_id)
 
 
 def describe_quote(order: Order, takes: Sequence[Take]) -> str:
@@ -159,7 +166,7 @@ def describe_quote(order: Order, takes: Sequence[Take]) -> str:
     if not takes:
         return describe_order(order, takes)
     quantity = share_count(units_of(takes))
-    money = cents(cost_of(takes))
+    money = total(cost_of(takes), buys=order.is_purchase)
     if order.is_purchase:
         text = f"You get {quantity} for {money}."
     else:
@@ -186,8 +193,10 @@ def describe_outcome(events: Iterable[DecodedEvent], account: Address) -> str:
     for event in events:
         fields = event.fields
         if event.name == "Traded":
-            verb = "bought" if fields["buyer"] == account else "sold"
-            return f"You {verb} {share_count(fields['shares'])} for {cents(fields['amountUsd6'])}."
+            buys = fields["buyer"] == account
+            verb = "bought" if buys else "sold"
+            amount = total(fields["amountUsd6"], buys=buys)
+            return f"You {verb} {share_count(fields['shares'])} for {amount}."
         verb = "posted" if event.name == "OfferPosted" else "cancelled"
         return f"Offer {short_id(fields['offerId'])} is {verb}."
     return "The network has confirmed it."

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 
-from rackstream.domain.formatting import cents, duration, percent, price, shares, utc
+from rackstream.domain.formatting import cents_down, duration, percent, price, shares, utc
 from rackstream.domain.types import BPS, DAY_SECONDS, EPOCH_SECONDS, Address
 from rackstream.invest.trades.collateral import CollateralSale
 from rackstream.invest.trades.list_sales import Allocation
@@ -85,7 +85,7 @@ def allocations_table(
         offer_cells = ["no open offer" if row.unpaid else finished, ""]
         if offer := row.newest_open:
             offer_cells = [short_id(offer.id), utc(offer.terms.expires_at).removesuffix(" UTC")]
-        amounts = shares(row.units), shares(row.bought), cents(row.paid_usd6)
+        amounts = shares(row.units), shares(row.bought), cents_down(row.paid_usd6)
         investor = text_cell(names.get(row.wallet, row.wallet))
         table.add_row(str(row.row), investor, *amounts, *offer_cells)
     return table

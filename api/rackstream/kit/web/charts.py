@@ -11,7 +11,7 @@ from html import escape
 from itertools import accumulate
 from typing import Final, NamedTuple
 
-from rackstream.domain.formatting import CENT, UNIT, cents, dollars
+from rackstream.domain.formatting import CENT, UNIT, at_least, cents, cents_down, dollars
 from rackstream.kit.web import filters, plot
 
 _LANE: Final = 80
@@ -170,7 +170,7 @@ def bars(
 
 
 def _amount(usd6: int) -> str:
-    return cents(usd6) if usd6 >= CENT else filters.money(usd6)
+    return cents(usd6) if usd6 >= CENT else cents_down(usd6)
 
 
 def row(stacks: Sequence[Bar], text: str, incidents: Sequence[Sequence[Incident]] = ()) -> str:
@@ -312,7 +312,7 @@ def _gain_lines(time: int, invested_usd6: int, total_usd6: int) -> list[str]:
     return [
         filters.day(time),
         f"Value plus payouts: {cents(total_usd6)}",
-        f"Invested: {cents(invested_usd6)}",
+        f"Invested: {at_least(invested_usd6)}",
         f"{'Loss' if gain_usd6 < 0 else 'Gain'}: {cents(abs(gain_usd6))}",
     ]
 

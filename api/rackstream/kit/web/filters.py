@@ -18,16 +18,9 @@ _TIME: Final = re.compile(
 _ADDRESS: Final = re.compile(r"\b0x[0-9a-fA-F]{40}\b")
 
 
-def money(usd6: int) -> str:
-    """Format an amount as dollars and cents. Below one cent, show all decimals."""
-    return price(usd6) if abs(usd6) < 10_000 else formatting.dollars(usd6)
-
-
 def rough_dollars(usd6: int) -> str:
     """Format an amount for a glance: whole dollars from $100 on, rounded to the nearest."""
-    if usd6 < 100 * UNIT:
-        return formatting.cents(usd6)
-    return formatting.dollars(usd6 + UNIT // 2, decimals=0)
+    return formatting.cents(usd6) if usd6 < 100 * UNIT else formatting.whole_dollars(usd6)
 
 
 def percent(part: int, whole: int) -> str:
@@ -145,7 +138,8 @@ FILTERS = {
     "share_count": formatting.share_count,
     "counted": formatting.counted,
     "price": price,
-    "money": money,
+    "money": formatting.cents_down,
+    "whole_dollars": formatting.whole_dollars,
     "rough_dollars": rough_dollars,
     "rough_shares": formatting.rough_shares,
     "rough_share_count": formatting.rough_share_count,

@@ -6,7 +6,7 @@ from typing import Any
 
 from rackstream.base.schemas import BigInteger
 from rackstream.domain.errors import ConfigurationError
-from rackstream.domain.formatting import counted, dollars, one_line, price, utc
+from rackstream.domain.formatting import at_least, counted, dollars, one_line, price, utc
 from rackstream.kit.cli.json_output import plain
 from rackstream.kit.cli.parts import Part
 from rackstream.library.reports.days import Day, totals_table
@@ -87,7 +87,7 @@ class Simulation(SimulatedDay, ShortcutResult):
         if self.coverage_bps is not None:
             table.add_row("debt service coverage", f"{self.coverage_bps // 100 / 100:,.2f}×")
         if self.debt_usd6 or self.lenders_usd6:
-            table.add_row("debt at the end", dollars(self.debt_usd6))
+            table.add_row("debt at the end", at_least(self.debt_usd6))
         parts: list[Part] = [f"{one_line(self.name)}, simulated from {self._period}"]
         if self.warnings:
             parts.append(f"See {counted(len(self.warnings), 'warning')} above, or in `warnings`.")

@@ -9,7 +9,7 @@ from typing import Any
 
 from rackstream.base.tables.layout import Layout
 from rackstream.chain.platform import Platform
-from rackstream.domain.formatting import cents, mid_sentence, shares
+from rackstream.domain.formatting import cents_down, dollars, mid_sentence, shares
 from rackstream.domain.types import Address
 from rackstream.invest.portfolios.rate_file import find_rates
 from rackstream.invest.statement.files import kind_of, to_json, write
@@ -18,6 +18,7 @@ from rackstream.invest.statement.income_statement import (
     IncomeStatement,
     parse_period,
     parse_zone,
+    total_in_cents,
 )
 from rackstream.invest.statement.reader import StatementReader
 from rackstream.kit.cli.needs import Needs
@@ -104,11 +105,16 @@ def _table(
     """Tabulate totals by month. The months in `held` get a row even without any amount."""
     rates = statement.rates
 
+    def amounts_in(month: str) -> dict[str, Amounts]:
+        """Return each column's amounts in a month, or in the period if `month` is empty."""
+        return {
+            label: [(day, usd6) for day, usd6 in rows if str(day).startswith(month)]
+            for label, rows in columns.items()
+        }
+
     def cells(month: str) -> Iterator[str]:
-        """Yield each column's total for a month, or for the period if `month` is empty."""
-        for rows in columns.values():
-            amounts = [(day, usd6) for day, usd6 in rows if str(day).startswith(month)]
-            cell = cents(sum(usd6 for _, usd6 in amounts))
+        for label, amounts in amounts_in(month).items():
+            cell = dollars(total_in_cents(label, amounts))
             if rates:
                 cell += f"\n{rates.format(rates.total_down(amounts))}"
             yield cell
@@ -116,8 +122,13 @@ def _table(
     shown = table_of(title, f"month ({statement.zone})")
     numbers(shown, *map(mid_sentence, columns))
     months = {f"{day:%Y-%m}" for rows in columns.values() for day, _ in rows}
+    rounding = {label: total_in_cents(label, rows) for label, rows in columns.items()}
     for month in sorted(months.union(held)):
         shown.add_row(month, *cells(month))
+        for label, amounts in amounts_in(month).items():
+            rounding[label] -= total_in_cents(label, amounts)
+    if any(rounding.values()):
+        shown.add_row("Rounding", *map(dollars, rounding.values()))
     shown.add_section()
     shown.add_row(statement.period.name, *cells(""))
     return shown
@@ -133,7 +144,9 @@ def _balances(statement: IncomeStatement) -> Iterator[Table | str]:
         shown.add_row(
             str(row.share.cluster_id),
             *map(shares, (row.opening_units, row.closing_units)),
-            *map(cents, (row.opening_usd6, row.earned_usd6, row.claimed_usd6, row.closing_usd6)),
+            *map(
+                cents_down, (row.opening_usd6, row.earned_usd6, row.claimed_usd6, row.closing_usd6)
+            ),
         )
     yield shown
-    yield f"Still to stream on these shares at the end: {cents(statement.to_stream_usd6)}."
+    yield f"Still to stream on these shares at the end: {cents_down(statement.to_stream_usd6)}."

@@ -2,7 +2,7 @@
 
 from rich.text import Text
 
-from rackstream.domain.formatting import cents
+from rackstream.domain.formatting import cents_down
 from rackstream.kit.cli.parts import Part
 from rackstream.kit.cli.tables import money, numbers, table_of
 from rackstream.own.income.statements.lines import describe_days
@@ -25,12 +25,12 @@ def sales_tables(found: SalesReading) -> list[Part]:
             Text(row.model or "unknown"),
             row.source,
             *map(messages.count_text, (row.requests, row.input_tokens, row.output_tokens)),
-            cents(row.income_usd6),
+            cents_down(row.income_usd6),
         )
     totals = table_of("", "total")
     numbers(totals, "amount")
     for label, usd6 in messages.reconciliation(sales):
-        totals.add_row(label, cents(usd6))
+        totals.add_row(label, cents_down(usd6))
     totals.add_section()
     for label, usd6 in messages.per_million_tokens(found):
         totals.add_row(label, money(usd6))

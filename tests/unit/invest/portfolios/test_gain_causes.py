@@ -44,10 +44,10 @@ def test_explain_gain__loan_in_default__separates_interest_from_the_write_down()
     }
 
 
-def test_explain_gain__only_interest_and_a_loss__shows_cents_instead_of_bending_either():
+def test_explain_gain__causes_that_do_not_add_up__names_the_rounding():
     loan = position(PositionKind.LOAN, paid=1_000, returned=599.4, income=230.4, lost=400.6)
 
-    assert str(explain_gain([loan])) == "$230.40 earned − $400.60 capital lost = −$170.20"
+    assert str(explain_gain([loan])) == "$230 earned − $401 capital lost + $1 rounding = −$170"
 
 
 def test_explain_gain__only_a_gift__has_nothing_to_explain():

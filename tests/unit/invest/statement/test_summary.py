@@ -7,6 +7,7 @@ from itertools import pairwise
 
 import pytest
 
+from rackstream.domain.formatting import dollars
 from rackstream.domain.revenue.ledger.work import GpuTime
 from rackstream.invest.portfolios.earnings import HolderPosition, StreamPosition
 from rackstream.invest.portfolios.ledger import EntryKind, LedgerEntry
@@ -57,8 +58,8 @@ def cluster():
 @pytest.fixture(scope="module")
 def lines(cluster):
     """Each label with its cells, from both tables of the cluster."""
-    _, first, second = summary_of(replace(STATEMENT, clusters=[cluster])).sections
-    assert second.heads == ["Jul 2026", "Aug 2026", "Whole period"]
+    _, _, first, second = summary_of(replace(STATEMENT, clusters=[cluster])).sections
+    assert second.heads == ["Jul 2026", "Aug 2026", "Rounding", "Whole period"]
     return [
         (left.label, [*left.cells, *right.cells])
         for left, right in zip(first.lines, second.lines, strict=True)
@@ -77,18 +78,32 @@ def test_summary_of__fractions_of_a_cent__each_column_adds_up(lines, first, last
     labels = [label for label, _ in lines]
     block = lines[labels.index(first) : labels.index(last) + 1]
 
-    for *terms, result in zip(*(cells for _, cells in block), strict=True):
+    *months, _, whole_period = zip(*(cells for _, cells in block), strict=True)
+    for *terms, result in (*months, whole_period):
         assert sum(term.value for term in terms) == result.value
     label, left_over = block[-2]
     assert label == "Rounding"
-    assert max(abs(cell.value) for cell in left_over) <= len(block) * CENT
+    assert max(abs(cell.value) for cell in left_over if cell) <= len(block) * CENT
 
 
 def test_summary_of__fractions_of_a_cent__the_months_add_up_to_the_rounded_total(lines, cluster):
-    *months, total = dict(lines)["Running costs"]
+    *months, rounding, total = (cell.value for cell in dict(lines)["Claimed"])
 
-    assert sum(month.value for month in months) == total.value
-    assert abs(total.value + Decimal(cluster.total.costs_usd6) / USD) <= CENT / 2
+    assert sum(months) + rounding == total
+    exact = [*cluster.months.values(), cluster.total]
+    assert [*months, total] == [
+        -Decimal(dollars(row.claimed_usd6).replace("$", "")) for row in exact
+    ]
+
+
+def test_summary_of__two_claims__lists_each_as_its_receipt_does():
+    (claim,) = STATEMENT.paid
+    paid = [replace(claim, amount_usd6=usd6) for usd6 in (50_079_000, 1_006_000)]
+
+    *_, claims = summary_of(replace(STATEMENT, paid=paid)).sections
+
+    assert [str(line.cells[0]) for line in claims.lines] == ["$50.07", "$1.00", "$0.01", "$51.08"]
+    assert [line.label for line in claims.lines[2:]] == ["Rounding", "All claims"]
 
 
 def test_summary_of__purchases_and_a_sale__stand_apart_from_income():
@@ -108,7 +123,7 @@ def test_summary_of__purchases_and_a_sale__stand_apart_from_income():
         ],
     )
 
-    income, capital, _ = (
+    income, capital, _, _ = (
         {line.label: str(line.cells[-1]) for line in section.lines}
         for section in summary_of(statement).sections
     )

@@ -15,7 +15,7 @@ from rackstream.chain.abi import contract_abi
 from rackstream.chain.contracts import ZERO_ADDRESS
 from rackstream.chain.views import cluster_spec
 from rackstream.domain.errors import UndecodableAnswer
-from rackstream.domain.formatting import counted, dollars, percent, share_count, utc
+from rackstream.domain.formatting import at_least, counted, dollars, percent, share_count, utc
 from rackstream.domain.revenue.debt_service import PERIOD_SECONDS, DebtService
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.types import BPS, DAY_SECONDS, EPOCH_SECONDS, Address
@@ -113,7 +113,7 @@ def _rank(facility: str, debts: Mapping[Address, int], names_agent: bool) -> str
     rank = list(debts).index(Address(facility)) + 1
     owed = [(number, debt) for number, debt in enumerate(debts.values(), start=1) if debt]
     later = [
-        f"loan {number}, which is owed {dollars(debt)}" for number, debt in owed if number > rank
+        f"loan {number}, which is owed {at_least(debt)}" for number, debt in owed if number > rank
     ]
     text = f"loan {rank} of {len(debts)}"
     if later:

@@ -8,6 +8,7 @@ from rackstream.chain.contracts import ZERO_ADDRESS, DecodedEvent
 from rackstream.domain.formatting import (
     CENT,
     UNIT,
+    at_least,
     cents,
     counted,
     dollars,
@@ -114,7 +115,7 @@ def describe_terms(rank: int, loan: LoanReading, now: int) -> Iterator[str]:
 def describe_agent(loan: LoanReading) -> str:
     if loan.state.terms.agent == ZERO_ADDRESS:
         return "the largest lender acts for the lenders, unless its wallet is lost"
-    stake = f"is owed {dollars(loan.agent_stake_usd6)} of {dollars(loan.debt_usd6)}"
+    stake = f"is owed {at_least(loan.agent_stake_usd6)} of {at_least(loan.debt_usd6)}"
     stake = stake if loan.agent_stake_usd6 else "has no stake in this loan"
     return f"{loan.state.terms.agent} acts for the lenders, and {stake}"
 
@@ -133,7 +134,7 @@ def loan_warnings(reading: LoansReading, rank: int) -> list[Risk]:
     if risks is None:
         return [
             grave_risk(
-                f"loan {number} is still owed {dollars(old.debt_usd6)}. Whatever deposits"
+                f"loan {number} is still owed {at_least(old.debt_usd6)}. Whatever deposits"
                 " leave of that ranks before this loan, and its default can force a sale."
             )
             for number, old in enumerate(reading.loans, start=1)

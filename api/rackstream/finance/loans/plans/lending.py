@@ -10,7 +10,7 @@ from rackstream.chain.platform import Platform
 from rackstream.chain.sending.repeats import describe_repeat
 from rackstream.chain.views import ClusterStatus
 from rackstream.domain.errors import Conflict
-from rackstream.domain.formatting import UNIT, cents, dollars, mid_sentence, price, utc
+from rackstream.domain.formatting import UNIT, at_least, dollars, mid_sentence, price, utc
 from rackstream.domain.terms import standing
 from rackstream.domain.types import DAY_SECONDS, Address, ClusterId
 from rackstream.finance.loans.contract import MIN_DEFAULT_USD6, Facility, LendingLimit
@@ -31,6 +31,7 @@ from rackstream.finance.loans.reader.vehicles import (
     offered_vehicle_of,
 )
 from rackstream.finance.offerings.messages import holding_rule
+from rackstream.kit.review import Proceeds
 from rackstream.own.clusters.governance import governance_of, keeps_promises
 from rackstream.own.clusters.reader.assurance import assurance_term
 from rackstream.own.shares.contract import HoldingRefusal
@@ -96,7 +97,7 @@ async def fund(
         await _require_whole_refinancing(Facility(platform.client, payee), usd6)
     facts = lending_facts(reading.loans[rank - 1], lent_usd6)
     if is_all:
-        facts.insert(0, ("Of that, you lend", f"the old debt, now {cents(debt)}"))
+        facts.insert(0, ("Of that, you lend", f"the old debt, now {at_least(debt)}"))
     return Plan.of(
         await platform.approval(lender, facility, usd6),
         facility.step("deposit", deposit_argument, lender, text=text),
@@ -292,7 +293,7 @@ async def claim(platform: Platform, sender: Address, cluster_id: int, lender: Ad
             step = facility.step("claim", lent.lender, text=text, skip_on="Facility_NothingToClaim")
             steps.append(step)
             usd6 += lent.claimable_usd6
-    summary = Summary("Claim", "loan payments of", usd6, [("For", lender)], cluster_id)
+    summary = Proceeds("Claim", "loan payments of", usd6, [("For", lender)], cluster_id)
     if usd6:
         await require_safe_payee(platform, sender, cluster_id, lender)
     return Plan.of(*steps, summary=summary if usd6 else None)

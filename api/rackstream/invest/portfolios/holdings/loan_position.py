@@ -4,7 +4,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
-from rackstream.domain.formatting import cents
+from rackstream.domain.formatting import at_least, cents
 from rackstream.domain.revenue.balance_sheet import BalanceSheet
 from rackstream.finance.loans.reader.loans import LentReading
 from rackstream.invest.portfolios.account import AccountReading
@@ -54,7 +54,7 @@ def value_loans(
             written_down_usd6=owed - worth,
             is_in_default=True,
         ).with_note(
-            KeyNote(f"{cluster.default_note} That covers {cents(worth)} of {cents(owed)} owed.")
+            KeyNote(f"{cluster.default_note} That covers {cents(worth)} of {at_least(owed)} owed.")
         )
     principal = sum(part.lending.unpaid_principal_usd6 for part in parts if part.lending)
     if cluster.is_retired and (lost := min(principal, owed - worth)):

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from rackstream.domain.formatting import CENT, cents, rough_price, rough_share_count, utc
+from rackstream.domain.formatting import CENT, at_least, rough_price, rough_share_count, utc
 from rackstream.domain.types import DAY_SECONDS, EPOCH_SECONDS, Address
 from rackstream.invest.notices.notice import ALERT, INFO, WARNING, Action, Kind, Notice
 from rackstream.invest.portfolios.account import AccountReading
@@ -45,7 +45,7 @@ async def read_stalled_auctions(reader: ShareLoanReader, account: AccountReading
 def _warn_stalled(loan: LoanPosition, lowered_usd6: int) -> Notice:
     cluster_id, borrower = loan.history.id
     text = (
-        f"You are owed {cents(loan.debt_usd6)}, and the auction still asks"
+        f"You are owed {at_least(loan.debt_usd6)}, and the auction still asks"
         f" {rough_price(loan.stored.auction_usd6_per_share)} per share. Its price only falls if"
         f" somebody lowers it, at most once a day: now to {rough_price(lowered_usd6)}."
     )
@@ -72,7 +72,7 @@ def _action(label: str, command: str, loan: LoanPosition) -> Action:
 def _warn_call(loan: LoanPosition, owner: Address) -> Notice:
     cluster_id, borrower = loan.history.id
     ends = loan.stored.notice_ends_at
-    text = f"The lender demands repayment of {cents(loan.debt_usd6)}."
+    text = f"The lender demands repayment of {at_least(loan.debt_usd6)}."
     text += f" Your collateral of {rough_share_count(loan.shares)}"
     if loan.cover_usd6 is not None:
         text += f", worth {estimate(loan.cover_usd6)},"
@@ -122,7 +122,7 @@ def _tell_unreleased(loan: LoanPosition) -> Notice:
 def _warn_uncovered(loan: LoanPosition) -> Notice:
     cluster_id, borrower = loan.history.id
     text = (
-        f"You are owed {cents(loan.debt_usd6)}, but the collateral is worth only"
+        f"You are owed {at_least(loan.debt_usd6)}, but the collateral is worth only"
         f" {estimate(loan.cover_usd6 or 0)}. Nothing else secures the loan."
     )
     action = _action("Call the loan", "rackstream share-loan call", loan)

@@ -24,7 +24,7 @@ from rackstream.invest.share_loans.reader.positions import LoanPosition
 from rackstream.invest.trades.accrued_terms import is_material, left_out_down
 from rackstream.invest.trades.book_value import read_balance_sheet
 from rackstream.invest.trades.collateral import best_bargain
-from rackstream.invest.trades.messages import estimate
+from rackstream.invest.trades.messages import estimate, total
 from rackstream.invest.trades.reader import PostedShareOffer, ShareTrade, short_id
 from rackstream.own.clusters.reader.blocks import BlockReader
 from rackstream.own.shares.reader import transfer_refusal
@@ -210,7 +210,8 @@ def _tell_fill(offer: PostedShareOffer, trades: Sequence[ShareTrade], now: int) 
     usd6 = sum(trade.amount_usd6 for trade in trades)
     verb = "sold" if terms.is_sale else "bought"
     each = rough_price(terms.price_usd6)
-    text = f"You {verb} {rough_share_count(units)} at {each}, for {cents(usd6)}."
+    amount = total(usd6, buys=not terms.is_sale)
+    text = f"You {verb} {rough_share_count(units)} at {each}, for {amount}."
     if offer.is_open(now):
         text += f" Your offer is still open for {rough_share_count(offer.left)}."
     path = f"/portfolio/{terms.maker}#activity"

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 
-from rackstream.domain.formatting import cents, price, shares, utc
+from rackstream.domain.formatting import cents, cents_down, price, shares, utc
 from rackstream.invest.portfolios.market.bids import OpenBid
 from rackstream.invest.portfolios.market.offers import OfferKind, OpenOffer
 from rackstream.invest.share_loans.tables import cover_cell
@@ -46,6 +46,6 @@ def _limits(offer: OpenOffer) -> Iterator[str]:
     if offer.kind is OfferKind.LEND:
         yield f"the cover per share is {cover_cell(offer.share_cover_usd6, offer.price_usd6)}"
     if offer.covered_usd6 < offer.left_usd6:
-        yield f"only {cents(offer.covered_usd6)} is funded now"
+        yield f"only {cents_down(offer.covered_usd6)} is funded now"
     if offer.is_overlapping:
         yield describe_overlap(is_sale=offer.kind is OfferKind.SELL)

@@ -3,7 +3,7 @@
 from collections import defaultdict
 from typing import Final
 
-from rackstream.domain.formatting import cents, dollars, nearest_cent, utc, yearly
+from rackstream.domain.formatting import at_least, cents, dollars, nearest_cent, utc, yearly
 from rackstream.invest.portfolios.returns.investment import InvestorRole
 from rackstream.invest.portfolios.returns.schemas import ReturnsAnswer
 from rackstream.kit.cli.parts import Part
@@ -22,11 +22,12 @@ def returns_tables(found: ReturnsAnswer) -> list[Part]:
     table.optional = ("valued at",)
     owners_by_note = defaultdict[str, list[str]](list)
     for row in found.rows:
-        amounts = (row.invested_usd6, row.received_usd6, row.value_usd6)
         table.add_row(
             row.owner,
             f"{row.role}, in default" if row.is_in_default else row.role,
-            *("–" if usd6 is None else dollars(nearest_cent(usd6)) for usd6 in amounts),
+            "–" if row.invested_usd6 is None else at_least(row.invested_usd6),
+            dollars(row.received_usd6),
+            "–" if row.value_usd6 is None else dollars(nearest_cent(row.value_usd6)),
             "–" if row.irr_bps is None else yearly(row.irr_bps),
             row.value_basis,
         )

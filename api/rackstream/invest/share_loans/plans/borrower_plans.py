@@ -7,7 +7,7 @@ from typing import Any, Final
 from rackstream.chain.contracts import ClusterShare
 from rackstream.chain.plan import NEXT_BLOCK, Plan, Summary
 from rackstream.domain.errors import NotFound
-from rackstream.domain.formatting import UNIT, cents, dollars, price, shares, utc
+from rackstream.domain.formatting import UNIT, at_least, dollars, price, shares, utc
 from rackstream.domain.types import EPOCH_SECONDS, UINT64_MAX, Address
 from rackstream.finance.offerings.delivery_risks import read_share_warnings
 from rackstream.invest.notices.reader import NoticeReader
@@ -23,6 +23,7 @@ from rackstream.invest.trades.plans.other_offers import Deal
 from rackstream.invest.trades.plans.planner import DEFAULT_HOURS, MAX_HOURS
 from rackstream.invest.trades.plans.price_guard import with_price_guard
 from rackstream.invest.trades.reader import ShareOfferReader
+from rackstream.kit.review import Proceeds
 from rackstream.own.income.reader import newest_block
 
 _YEAR_BPS_DAYS: Final = 10_000 * 365
@@ -275,7 +276,7 @@ async def plan_repayment(
         raise ShareLoanRefused(text, value=due, limit=held, lacks_dollars=True)
     approval = await context.dollar_approval(max_usd6, max_usd6 - due)
     warnings = words.warn_part_repayment(position, debt - due)
-    facts = [("Debt afterwards", cents(debt - due))]
+    facts = [("Debt afterwards", at_least(debt - due))]
     if due < debt:
         facts.append(words.cover_fact(position.cover_usd6))
     return await context.plan(
@@ -365,7 +366,7 @@ async def plan_price(
         "setPrice",
         *arguments,
         terms=words.warn_below_floor(price_usd6, position.floor_usd6),
-        summary=Summary("Offer", "to sell collateral of", total_usd6, facts, loan.cluster_id),
+        summary=Proceeds("Offer", "to sell collateral of", total_usd6, facts, loan.cluster_id),
     )
     deal = Deal(
         account=context.account,

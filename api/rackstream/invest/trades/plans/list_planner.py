@@ -13,7 +13,7 @@ from typing import Final
 from rackstream.base.concurrency import map_concurrently
 from rackstream.chain.batches import read_each
 from rackstream.chain.contracts import ClusterShare
-from rackstream.chain.plan import NEXT_BLOCK, Plan, Step, Summary, rechecked
+from rackstream.chain.plan import NEXT_BLOCK, Plan, Step, rechecked
 from rackstream.chain.platform import Platform
 from rackstream.domain.formatting import abridged, counted, price, share_count, shares, utc
 from rackstream.domain.types import UINT64_MAX, ClusterId
@@ -28,6 +28,7 @@ from rackstream.invest.trades.plans.other_offers import Deal, with_other_offers
 from rackstream.invest.trades.plans.planner import TradePlanner
 from rackstream.invest.trades.plans.price_guard import with_price_guard
 from rackstream.invest.trades.reader import PostedShareOffer, ShareOfferReader, short_id
+from rackstream.kit.review import Proceeds
 from rackstream.own.shares.issuing import beyond_max_holders
 from rackstream.own.shares.reader import transfer_refusal
 from rackstream.own.shares.wallet_lists import BadRows
@@ -218,7 +219,7 @@ class ListPlanner:
             plan,
             terms=[*plan.terms, *words.warn_maker(whole, quotes)],
             invests_in=[sale.cluster_id],
-            summary=Summary("Offer", "to sell shares of", usd6, facts, sale.cluster_id),
+            summary=Proceeds("Offer", "to sell shares of", usd6, facts, sale.cluster_id),
         )
         deal = Deal.at(whole, sale.seller, units)
         plan = await with_other_offers(

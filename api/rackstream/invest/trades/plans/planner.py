@@ -13,7 +13,7 @@ from rackstream.chain.plan import NEXT_BLOCK, Plan, Step, unrepeated
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import ClusterStatus
 from rackstream.domain.errors import ContractReverted, NotFound
-from rackstream.domain.formatting import cents, price, shares, utc
+from rackstream.domain.formatting import price, shares, utc
 from rackstream.domain.types import EPOCH_SECONDS, UINT32_MAX, UINT64_MAX, Address, ClusterId
 from rackstream.finance.offerings.delivery_risks import read_share_warnings
 from rackstream.invest.notices.reader import NoticeReader
@@ -329,7 +329,8 @@ class TradePlanner:
         verb = "bought" if order.is_purchase else "sold"
         return (
             f"You have already {verb} {share_count(units)} of"
-            f" this cluster for {cents(usd6)} since {utc(recent[0].time)}."
+            f" this cluster for {words.total(usd6, buys=order.is_purchase)}"
+            f" since {utc(recent[0].time)}."
         )
 
     async def cancel(self, maker: Address, offer_id: str) -> Plan:
