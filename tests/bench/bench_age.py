@@ -3,10 +3,13 @@
 import os
 import shutil
 import time
+import timeit
 from contextlib import closing
+from functools import partial
 
 import pytest
 
+import rackstream
 from rackstream.chain import deployments
 from rackstream.chain.abi import contract_abi
 from rackstream.domain.formatting import CENT
@@ -127,3 +130,33 @@ def test_portfolio__after_a_year__needs_the_cpu_of_a_young_chain(platform, tmp_p
 
     print(f"\n{block_seconds} s a block: {old:.2f} s / {young:.2f} s of CPU = {old / young:.2f}")
     assert old <= 1.5 * young
+
+
+def repeated_cpu_seconds(platform):
+    holder = platform.as_account("TEST::1")
+    buyer = platform.as_account("TEST::2")
+    calls = {
+        "portfolio": holder.portfolio,
+        "clusters": holder.clusters,
+        "buy": lambda: buyer.buy(1, dollars=2_000),
+    }
+    timed = partial(timeit.repeat, timer=time.process_time, number=1, repeat=8)
+    return {name: min(timed(call)) for name, call in calls.items()}
+
+
+def test_library__repeated_after_eight_years__needs_at_most_twice_the_cpu_of_a_month():
+    loan = {"lender": "TEST::3", "dollars": 125_000, "rate": "11%", "months": 60}
+    deal = {"holders": {"TEST::1": 750}, "share_price": 100, "loans": [loan]}
+    seconds = []
+    with rackstream.local(quiet=True, long_run=True) as platform:
+        platform.create_cluster("SPV", "SPV", gpus=8, model="H100", **deal).send()
+        platform.fund("TEST::2", 10_000)
+        for days in (30, 3_030):
+            platform.simulate(1, days, rent=2.60, uptime=0.99, utilisation=0.8)
+            platform.as_account("TEST::1").sell(1, 300, price=102).send()
+            seconds.append(repeated_cpu_seconds(platform))
+
+    young, old = seconds
+    for name in young:
+        print(f"\n{name}: {old[name]:.2f} s / {young[name]:.2f} s = {old[name] / young[name]:.2f}")
+    assert all(old[name] <= 2 * young[name] for name in young)

@@ -89,11 +89,13 @@ class ChainClient(EventClient):
         **options: Any,
     ) -> Self:
         """Create a client that caches the deployment's old events on disk. A local chain's events
-        are cached only in `memory`. `say` shows the progress of long reads; by default, progress is
-        logged. Without `shares_cache`, it trusts no events that another process has stored."""
+        are cached only in `memory`, which also keeps decoded events. `say` shows the progress of
+        long reads; by default, progress is logged. Without `shares_cache`, it trusts no events that
+        another process has stored."""
         client = cls(*urls, chain_id=deployment.chain_id, origin=deployment.origin, **options)
         if deployment.origin is None:
             return client
+        client.memory = memory
         if client.is_public:
             client._keep_events(deployment, say, is_shared=shares_cache)
         elif memory is not None:

@@ -26,9 +26,14 @@ class EventReader:
     ) -> list[DecodedEvent]:
         """List a contract's events from block `start` to `to`, inclusive, oldest first. `indexed`
         has the required values of the leading indexed fields; None matches any value."""
-        return [
-            event async for event in self._events_oldest_first(contract, names, start, to, *indexed)
-        ]
+
+        async def read(blocks: range) -> list[DecodedEvent]:
+            last = blocks.stop - 1
+            events = self._events_oldest_first(contract, names, blocks.start, last, *indexed)
+            return [event async for event in events]
+
+        key = EventReader, contract.address, contract.abi.name, tuple(names), indexed
+        return await self._client.decoded_events(key, range(start, to + 1), read)
 
     def _events_oldest_first(
         self, contract: Contract, names: Sequence[str], start: int, to: int, *indexed: bytes | None

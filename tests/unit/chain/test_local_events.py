@@ -7,6 +7,7 @@ import pytest
 from rackstream.chain.client import ChainClient
 from rackstream.chain.connection.memory import ChainMemory
 from rackstream.chain.log_reader import LogReader
+from rackstream.chain.views import DecodedEvent
 from rackstream.domain.types import LOCAL_CHAIN_ID, Address
 
 EMITTER = Address("0x" + "33" * 20)
@@ -58,6 +59,7 @@ async def connect(node):
     def connect():
         client = ChainClient(node.url, chain_id=LOCAL_CHAIN_ID)
         client._keep_local_events(deployment, memory)
+        client.memory = memory
         clients.append(client)
         return client
 
@@ -74,6 +76,74 @@ async def numbers(client, *only, first=0):
     topics = [KIND, [number.to_bytes(32) for number in only]] if only else [KIND]
     logs = await client.logs(addresses=[EMITTER], topics=topics, from_block=first)
     return list(map(number_of, logs))
+
+
+class Decoder:
+    """Reads decoded events, and lists the numbers of all that it had to decode."""
+
+    def __init__(self):
+        self.decoded = []
+
+    async def numbers(self, client, first=0):
+        async def read(blocks):
+            logs = await client.logs(
+                addresses=[EMITTER], topics=[KIND], from_block=blocks.start, to_block=blocks[-1]
+            )
+            self.decoded += map(number_of, logs)
+            return [DecodedEvent("Emitted", {}, log) for log in logs]
+
+        blocks = range(first, (await client.block()).number + 1)
+        return [number_of(event.log) for event in await client.decoded_events(KIND, blocks, read)]
+
+
+async def test_decoded_events__read_by_later_clients__are_decoded_once(connect, emit):
+    decoder = Decoder()
+    emit(1, 2)
+    await decoder.numbers(connect())
+    emit(3)
+
+    assert await decoder.numbers(connect()) == [1, 2, 3]
+    assert await decoder.numbers(connect(), first=2) == [2, 3]
+    assert decoder.decoded == [1, 2, 3]
+
+
+@pytest.mark.parametrize("later", [[], [7], [7, 8], [7, 8, 9, 10]])
+async def test_decoded_events__after_a_revert__are_those_of_the_new_branch(
+    node, connect, emit, later
+):
+    emit(1)
+    snapshot = node.rpc("evm_snapshot")
+    emit(2, 3)
+    await Decoder().numbers(connect())
+
+    node.rpc("evm_revert", snapshot)
+    emit(*later)
+
+    assert await Decoder().numbers(connect()) == [1, *later]
+
+
+async def test_decoded_events__reorganisation_under_an_open_client__are_read_again(
+    node, connect, emit
+):
+    client = connect()
+    emit(1, 2, 3)
+    await Decoder().numbers(client)
+
+    node.rpc("anvil_reorg", 2, [])
+
+    assert await Decoder().numbers(client) == [1]
+
+
+async def test_decoded_events__cache_in_doubt__are_read_again(connect, emit):
+    decoder = Decoder()
+    client = connect()
+    emit(1)
+    await decoder.numbers(client)
+
+    client.doubt_cache()
+
+    await decoder.numbers(client)
+    assert decoder.decoded == [1, 1]
 
 
 async def test_logs__read_by_a_second_client__download_only_new_events(connect, emit, downloaded):

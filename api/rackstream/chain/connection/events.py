@@ -2,12 +2,13 @@
 
 import math
 import time
-from collections.abc import AsyncIterator, Callable, Iterable, Sequence
+from collections.abc import AsyncIterator, Callable, Hashable, Iterable, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Any, Final
 
 from rackstream.chain.block_time import MAX_LAG
+from rackstream.chain.connection.kept_events import ReadEvents
 from rackstream.chain.connection.memory import ChainMemory
 from rackstream.chain.connection.state import StateClient
 from rackstream.chain.deployments import ContractRecord, Deployment
@@ -16,7 +17,7 @@ from rackstream.chain.node import LOGS_METHOD, Node
 from rackstream.chain.record.journal import TransactionJournal
 from rackstream.chain.scanning.event_cache import EventCache
 from rackstream.chain.scanning.local_events import LocalEventCache
-from rackstream.chain.views import Block, Log
+from rackstream.chain.views import Block, DecodedEvent, Log
 from rackstream.domain.errors import (
     RackstreamError,
 )
@@ -44,6 +45,7 @@ class EventClient(StateClient):
         self.log_readers = {node: LogReader(node, origin) for node in self.nodes}
         self._spared_until = dict.fromkeys(self.nodes, -math.inf)
         self._cache: EventCache | None = None
+        self.memory: ChainMemory | None = None
         self.journal = TransactionJournal(None, _log)
         self.gaps = 0
         """Counts the proven gaps. Events that were read before the last one may be incomplete."""
@@ -127,6 +129,29 @@ class EventClient(StateClient):
             for log in found:
                 yield log
 
+    async def decoded_events(
+        self, key: Hashable, blocks: range, read: ReadEvents
+    ) -> list[DecodedEvent]:
+        """Return `read(blocks)`, but take from `memory` what an earlier call with this key has
+        read. Only blocks that the cache may hold are kept."""
+        if self.memory is None or self._cache is None or not blocks:
+            return await read(blocks)
+        kept = self.memory.events
+        tip = await self._cache.tip(blocks[-1])
+        if tip is None or tip.number < blocks.start:
+            return await read(blocks)
+        if kept.tip != tip:
+            if kept.tip is None or not await self.continues(kept.tip, tip):
+                kept.clear()
+            kept.tip = tip
+        old = range(blocks.start, min(blocks.stop, tip.number + 1))
+        young = range(old.stop, blocks.stop)
+        return await kept.read(key, old, read) + (await read(young) if young else [])
+
+    def _forget_decoded(self) -> None:
+        if self.memory is not None:
+            self.memory.events.clear()
+
     async def logs_again(self, wanted: LogFilter, blocks: range) -> list[Log]:
         """Ask every usable node for events that an earlier answer may have lacked, and repair the
         cache with them. A node that fails adds nothing."""
@@ -145,17 +170,20 @@ class EventClient(StateClient):
             # The preferred node's numbers are kept.
             found = merged(answer, found, lambda log: log)
         if self._cache is not None:
+            self._forget_decoded()
             self._cache.repair(found)
         return found
 
     def doubt_cache(self) -> None:
         """Have all cached blocks read again, because an unknown one may lack events."""
         if self._cache is not None:
+            self._forget_decoded()
             self._cache.doubt()
 
     def note_gap(self) -> None:
         """Tell readers that the events they have read so far may be incomplete."""
         self.gaps += 1
+        self._forget_decoded()
         if self.on_gap is not None:
             self.on_gap()
 

@@ -2,8 +2,11 @@
 
 import sqlite3
 import weakref
+from collections.abc import Hashable
 from functools import cached_property
+from typing import Any
 
+from rackstream.chain.connection.kept_events import KeptEvents
 from rackstream.chain.deployments import Deployment
 from rackstream.chain.scanning.event_tables import SCHEMA
 from rackstream.chain.views import Block
@@ -14,10 +17,13 @@ class ChainMemory:
     that block. Commands must use it one after another.
 
     `verified` maps a kind of check to the deployment record that passed it last, and to the block.
+    `replays` has what readers have computed from events. Each entry names its last event.
     """
 
     def __init__(self) -> None:
         self.verified: dict[str, tuple[Deployment, Block]] = {}
+        self.events = KeptEvents()
+        self.replays: dict[Hashable, Any] = {}
 
     @cached_property
     def local_events(self) -> sqlite3.Connection:

@@ -121,6 +121,7 @@ class EventCache:
         recorded = (record.address for record in deployment.released.values())
         self._known = {address: None for address in recorded if address != self._stablecoin}
         self._checked_until = self._kept_until = self._listed_until = self._filled_until = -1
+        self._tip: Block | None = None
         self._searched: set[Address] = set()
         self._filling: asyncio.Task[None] | None = None
         self._is_usable = True
@@ -303,6 +304,17 @@ class EventCache:
             row = log.block_hash, log.index, kind, json.dumps(fact)
             with self._guarded(), self._database as database:
                 database.execute("REPLACE INTO facts VALUES (?, ?, ?, ?)", row)
+
+    async def tip(self, block: int) -> Block | None:
+        """Return the newest block that may be cached, if any. The caller reads up to `block`."""
+        newest = await self._newest()
+        if newest < self._first_block:
+            return None
+        if self._tip is None or self._tip.number != newest:
+            # A node may have deleted the block.
+            with suppress(NodeRefused):
+                self._tip = await self._client.block(newest)
+        return self._tip
 
     async def _newest(self) -> int:
         """Return the newest block that may be cached. Later blocks could still be reorganised."""

@@ -93,6 +93,9 @@ class LocalEventCache(EventCache):
                     add_span(database, key, first, last)
             return logs, count
 
+    async def tip(self, block: int) -> Block:
+        return await self._checked_head(block)
+
     async def _checked_head(self, block: int) -> Block:
         """Return the client's head, after discarding the events that do not lead up to it. The head
         is read again if it is older than `block`."""

@@ -3,8 +3,9 @@
 A year has 365 days. The search is for the logarithm of the growth per second.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from decimal import Context, Decimal, localcontext
+from functools import partial
 from itertools import pairwise
 from typing import Final, NamedTuple
 
@@ -51,20 +52,29 @@ def irr_bps(flows: Sequence[CashFlow]) -> int | None:
     sign = 1 if gain > 0 else -1
     # A loss is a gain with the signs reversed, and with time running backwards.
     mirrored = sorted(CashFlow(sign * flow.time, sign * flow.usd6) for flow in flows if flow.usd6)
-    with localcontext(Context(prec=34)):
-        rate = _first_root(mirrored) or _first_root(mirrored, is_surplus_idle=True)
-        if rate is None:
-            return None if gain > 0 else -BPS
+
+    def in_bps(rate: Decimal) -> int:
         return round((sign * rate * YEAR_SECONDS).exp() * BPS) - BPS
 
+    with localcontext(Context(prec=34)):
+        find = partial(_first_root, mirrored, in_bps)
+        rate = find() or find(is_surplus_idle=True)
+        if rate is None:
+            return None if gain > 0 else -BPS
+        return in_bps(rate)
 
-def _first_root(flows: Sequence[CashFlow], *, is_surplus_idle: bool = False) -> Decimal | None:
-    """Find a positive rate that compounds these flows from a positive sum to zero."""
+
+def _first_root(
+    flows: Sequence[CashFlow], in_bps: Callable[[Decimal], int], *, is_surplus_idle: bool = False
+) -> Decimal | None:
+    """Find a positive rate that compounds these flows from a positive sum to zero. The search ends
+    once a more exact rate would give the same result of `in_bps`."""
     steps = [(later.time - flow.time, later.usd6) for flow, later in pairwise(flows)]
+    gaps = {gap for gap, _ in steps}
 
     def is_too_low(rate: Decimal) -> bool:
         per_second = rate.exp()
-        growth = {gap: per_second**gap for gap in {gap for gap, _ in steps}}
+        growth = {gap: per_second**gap for gap in gaps}
         balance = Decimal(flows[0].usd6)
         for gap, usd6 in steps:
             if balance < 0 or not is_surplus_idle:
@@ -79,7 +89,7 @@ def _first_root(flows: Sequence[CashFlow], *, is_surplus_idle: bool = False) -> 
             return None
         low = high
         high *= _WIDENING
-    while high - low > _PRECISION:
+    while high - low > _PRECISION and in_bps(low) != in_bps(high):
         middle = (low + high) * _HALF
         if is_too_low(middle):
             low = middle

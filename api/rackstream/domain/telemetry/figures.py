@@ -21,6 +21,7 @@ Definitions:
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
+from functools import lru_cache
 from itertools import groupby
 from operator import itemgetter
 from typing import NamedTuple, Protocol
@@ -34,6 +35,9 @@ from rackstream.domain.types import BPS, LOOKBACK_SECONDS, UINT32_MAX, UINT256_M
 
 LOOKBACK_MS = LOOKBACK_SECONDS * 1_000
 MJ_PER_WH = 3_600_000
+
+_KEPT_HOURS = 8_192
+"""A reading of a cluster unpacks 100 days of hours, each several times."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,6 +96,7 @@ class ClusterFigures:
         )
 
     @classmethod
+    @lru_cache(maxsize=_KEPT_HOURS)
     def unpack(cls, word: int) -> ClusterFigures:
         """Decode a packed word. Raises OutOfRange or Incoherent, like `isCoherent` on chain."""
         if not 0 <= word <= UINT256_MAX:

@@ -9,7 +9,7 @@ The stream is replayed once for all holders. A holder's income then needs only i
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from functools import cached_property
 from typing import Final, NamedTuple, Self
@@ -195,7 +195,17 @@ class ShareLedger(EventReader):
 
     @cached(1)
     async def _stream(self) -> _Stream:
-        return _Stream(await self._dated(list(filter(_changes_stream, self.events))))
+        """Replay the stream. A connection of the library continues its last replay."""
+        changes = list(filter(_changes_stream, self.events))
+        memory = self._client.memory
+        replays = memory.replays if memory else {}
+        key = _Stream, self._share.address
+        stream: _Stream = replays.get(key, _Stream())
+        if not stream.leads_up_to(changes):
+            stream = _Stream()
+        stream = stream.after(await self._dated(changes[len(stream.events) :]))
+        replays[key] = stream
+        return stream
 
     async def _dated(self, events: Sequence[DecodedEvent]) -> Iterator[tuple[DecodedEvent, int]]:
         return zip(events, await map_concurrently(self._time_of, events, _PARALLEL), strict=True)
@@ -239,33 +249,47 @@ class ShareLedger(EventReader):
             raise MissingEvents(cluster, "claims", listed_usd6, claimed_usd6, show=IN_DOLLARS)
 
 
+@dataclass(frozen=True)
 class _Stream:
-    """The income index at any past moment. It keeps the stream's state after each change."""
+    """The income index at any past moment. It keeps the stream's state before the first of its
+    `events`, and after each."""
 
-    def __init__(self, changes: Iterable[tuple[DecodedEvent, int]]) -> None:
-        self._states = [IncomeIndex()]
-        self._all_holders = [EarnedIncome()]
-        self._funded_usd6 = [0]
-        self._positions: list[tuple[int, int]] = []
-        self._times: list[int] = []
+    events: list[DecodedEvent] = field(default_factory=list)
+    _times: list[int] = field(default_factory=list)
+    _states: list[IncomeIndex] = field(default_factory=lambda: [IncomeIndex()])
+    _all_holders: list[EarnedIncome] = field(default_factory=lambda: [EarnedIncome()])
+    _funded_usd6: list[int] = field(default_factory=lambda: [0])
+
+    def leads_up_to(self, changes: Sequence[DecodedEvent]) -> bool:
+        """Whether `changes` begin with this stream's events. An event has its block's hash, so
+        that is never so after a revert or a reorganisation."""
+        return changes[: len(self.events)] == self.events
+
+    def after(self, changes: Iterable[tuple[DecodedEvent, int]]) -> _Stream:
+        """Return a copy that also has these later events, which come with their times."""
+        stream = _Stream(*map(list, vars(self).values()))
         for event, time in changes:
-            state = self._states[-1].copy()
-            all_holders = replace(self._all_holders[-1])
-            funded_usd6 = self._funded_usd6[-1]
-            fields = event.fields
-            if event.name == "StreamFunded":
-                state.fund(time, fields["amountUsd6"], fields["endsAt"])
-                funded_usd6 += fields["amountUsd6"]
-            else:
-                is_issue = fields["from"] == NOBODY
-                units = fields["value"] if is_issue else -fields["value"]
-                all_holders.change(state.at(time), units)
-                state.change_supply(time, units)
-            self._states.append(state)
-            self._all_holders.append(all_holders)
-            self._funded_usd6.append(funded_usd6)
-            self._positions.append(event.position)
-            self._times.append(time)
+            stream._apply(event, time)
+        return stream
+
+    def _apply(self, event: DecodedEvent, time: int) -> None:
+        state = self._states[-1].copy()
+        all_holders = replace(self._all_holders[-1])
+        funded_usd6 = self._funded_usd6[-1]
+        fields = event.fields
+        if event.name == "StreamFunded":
+            state.fund(time, fields["amountUsd6"], fields["endsAt"])
+            funded_usd6 += fields["amountUsd6"]
+        else:
+            is_issue = fields["from"] == NOBODY
+            units = fields["value"] if is_issue else -fields["value"]
+            all_holders.change(state.at(time), units)
+            state.change_supply(time, units)
+        self.events.append(event)
+        self._times.append(time)
+        self._states.append(state)
+        self._all_holders.append(all_holders)
+        self._funded_usd6.append(funded_usd6)
 
     def position(self, second: int, *, now: int) -> StreamPosition:
         """Return the position at the start of a second, or at the end of `now` for a later one."""
@@ -288,7 +312,8 @@ class _Stream:
         return self._states[bisect_right(self._times, second)].at(second)
 
     def before(self, event: DecodedEvent, time: int) -> int:
-        return self._states[bisect_left(self._positions, event.position)].at(time)
+        count = bisect_left(self.events, event.position, key=lambda change: change.position)
+        return self._states[count].at(time)
 
 
 class _History:
@@ -323,15 +348,14 @@ class _History:
             self._note(self._stream.at_end_of(self._now))
 
     def _note(self, index: int) -> None:
-        earned = {source: income.until(index) for source, income in self._incomes.items()}
-        for source, amount in earned.items():
+        units = earned = earned_usd6 = 0
+        for source, income in self._incomes.items():
+            amount = income.until(index)
             self.totals[source].append(amount >> INDEX_BITS)
-        position = HolderPosition(
-            units=sum(income.units for income in self._incomes.values()),
-            earned=sum(earned.values()),
-            earned_usd6=sum(totals[-1] for totals in self.totals.values()),
-        )
-        self.positions.append(position)
+            units += income.units
+            earned += amount
+            earned_usd6 += amount >> INDEX_BITS
+        self.positions.append(HolderPosition(units, earned, earned_usd6))
 
     def apply(self, event: DecodedEvent) -> None:
         """Apply a transfer, an assignment or a recovery."""
