@@ -7,7 +7,7 @@ from ape import chain
 from ape.api import AccountAPI
 from playwright.async_api import expect
 
-from rackstream.domain.formatting import cents, dollars, price
+from rackstream.domain.formatting import dollars, price
 from tests.browser.conftest import HOSTILE_NAME, Market, keep_picture
 from tests.browser.test_pages import LOOKS, faults
 from tests.support.contracts.borrowing import PRINCIPAL, BorrowingRaise, offer_and_borrow
@@ -95,7 +95,7 @@ async def test_claim_loan__after_a_payment__pays_the_lender(
     await expect(section.locator(".note")).to_contain_text(f"{price(due)} was paid to")
     assert coin.balanceOf(lender) == due > 0
     # The figures beside it are renewed.
-    await expect(page.locator("dt:has-text('+ Withdrawn') + dd")).to_have_text(cents(due))
+    await expect(page.locator("dt:has-text('+ Withdrawn') + dd")).to_have_text(dollars(due))
 
 
 async def test_lend__open_loan__refuses_too_much_and_takes_the_rest(

@@ -5,7 +5,7 @@ from ape import chain, networks
 from ape.api import AccountAPI
 from playwright.async_api import expect
 
-from rackstream.domain.formatting import cents, dollars
+from rackstream.domain.formatting import dollars
 from tests.browser.conftest import Market, keep_picture
 from tests.support.contracts.enforcement import ALL
 from tests.support.website.browser_wallet import (
@@ -45,7 +45,7 @@ async def test_claim__everywhere__says_what_the_chain_paid(open_page, market, ho
     await expect(page.locator(NOTE)).to_contain_text(f"{dollars(paid)} to {holder.address[:6]}")
     assert [sent["to"] for sent in wallet.sent()] == [desk.address]
     # The page shows the state after the claim.
-    await expect(page.locator("dt:has-text('+ Withdrawn') + dd")).to_have_text(cents(paid))
+    await expect(page.locator("dt:has-text('+ Withdrawn') + dd")).to_have_text(dollars(paid))
     await keep_picture(page, "claimed-light")
 
 

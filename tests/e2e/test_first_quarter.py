@@ -28,7 +28,12 @@ def printed_statement():
 def written_statement(folder, name):
     with (folder / "summary.csv").open() as summary:
         (file,) = (row["file"] for row in csv.DictReader(summary) if row["name"] == name)
-    rows = openpyxl.load_workbook(folder / file)["Summary"].iter_rows(values_only=True)
+    rows = list(openpyxl.load_workbook(folder / file)["Summary"].iter_rows(values_only=True))
+    # Whether the months need a column "Rounding" depends on the seconds.
+    heads = next(row for row in rows if "Whole period" in row)
+    rows = [
+        [cell for head, cell in zip(heads, row, strict=True) if head != "Rounding"] for row in rows
+    ]
     return {label.replace(",", ""): cells for label, *cells in rows if label}
 
 

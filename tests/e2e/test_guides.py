@@ -40,7 +40,7 @@ def check_console_screens(programs, folder):
 
     assert [screen for screen in screens if len(screen.splitlines()) > 24] == []
     assert re.search(r"RACK1.* up\n.*RACK2.* up\n.*RACK3.* funding\n", screens[-2])
-    assert "9 promises: `offering(1)`" in screens[-1]
+    assert "details=True shows the standing terms." in screens[-1]
 
 
 @pytest.mark.timeout(1_800)

@@ -15,7 +15,7 @@ import pytest
 from pyxirr import xirr
 
 import rackstream
-from rackstream.domain.formatting import cents, dollars, yearly
+from rackstream.domain.formatting import dollars, yearly
 from tests.support.features.aged import (
     ALICE,
     ASK,
@@ -208,7 +208,7 @@ def test_portfolio__income_by_month_and_year__equals_the_statement(aged, visitor
 
     assert f"Earned in {aged.year} {dollars(statement.earned.usd6)}" in page
     assert f"Aug {aged.year} {dollars(int(august * USD))}" in page
-    assert cents(statement.earned.usd6) in str(statement)
+    assert dollars(statement.earned.usd6) in str(statement)
 
 
 @pytest.mark.parametrize("who", [ALICE, CAROL, DAN])

@@ -30,7 +30,7 @@ class TermKind(Enum):
     """The risks that no promise covers. A brief review shows their `gist`."""
 
     STANDING = auto()
-    """A rule that holds for every order of this kind in the cluster."""
+    """A rule that holds for every such order in the cluster. A brief review shows its `gist`."""
 
 
 class OrderTerm(str):

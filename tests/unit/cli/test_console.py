@@ -21,7 +21,7 @@ from rackstream.chain.record import verification
 from rackstream.chain.views import ProceedsKind
 from rackstream.console.investor_verbs import InvestorConsole
 from rackstream.console.one_line_errors import VerbFailed
-from rackstream.domain.formatting import cents, utc
+from rackstream.domain.formatting import dollars, utc
 from rackstream.own.clusters.plans import retire
 from rackstream.own.clusters.reader.blocks import BlockReader
 from rackstream.own.income.plans.claims import plan_proceeds_claim
@@ -295,7 +295,7 @@ def test_statement__income_and_capital__are_those_that_were_claimed(
         ("capital", pytest.approx(capital_usd6 * 3 / 4, abs=1)),
     ]
     assert sum(int(statement["earned"]["usd6"]) for statement in statements) == 675 * USD - 1
-    assert cents(int(statements[1]["claimedUsd6"])) in texts[1]
+    assert dollars(int(statements[1]["claimedUsd6"])) in texts[1]
     assert f"{this_year}.json" in texts[1].replace("\n", "")
 
 

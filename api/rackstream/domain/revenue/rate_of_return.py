@@ -69,7 +69,7 @@ def _first_root(
 ) -> Decimal | None:
     """Find a positive rate that compounds these flows from a positive sum to zero. The search ends
     once a more exact rate would give the same result of `in_bps`."""
-    steps = [(later.time - flow.time, later.usd6) for flow, later in pairwise(flows)]
+    steps = [(later.time - flow.time, Decimal(later.usd6)) for flow, later in pairwise(flows)]
     gaps = {gap for gap, _ in steps}
 
     def is_too_low(rate: Decimal) -> bool:

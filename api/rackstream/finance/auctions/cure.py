@@ -16,7 +16,7 @@ from rackstream.chain.plan import Plan, Step, Summary
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
 from rackstream.domain.errors import NoStatement
-from rackstream.domain.formatting import dollars
+from rackstream.domain.formatting import at_least, dollars
 from rackstream.domain.leases.gpu_lease import GpuLease
 from rackstream.domain.terms import Risk, grave_risk, ordinary_risk
 from rackstream.domain.types import Address, ClusterId
@@ -187,7 +187,7 @@ def _moving(
 
 
 def _after_moving(cluster_id: int, rest_usd6: int, *, is_forced: bool) -> list[str]:
-    later = [f"Pay the rest, about {dollars(rest_usd6)}, if you agree."] if rest_usd6 else []
+    later = [f"Pay the rest, about {at_least(rest_usd6)}, if you agree."] if rest_usd6 else []
     if is_forced:
         later.append(describe_expiry(cluster_id))
     return later

@@ -102,7 +102,7 @@ def describe_per_share(parts: PriceDivision, supply: int) -> str:
 
 def describe_appraisal(appraisal: Appraisal) -> str:
     fair = at_least(appraisal.fair_usd6)
-    cure = dollars(appraisal.cure_usd6)
+    cure = at_least(appraisal.cure_usd6)
     text = f"Keepers close no auction below {fair}, but anybody else can."
     if appraisal.is_floor:
         text = f"The floor is {fair}: nothing is sold for less. A failed auction lowers it by 25 %."
@@ -139,8 +139,8 @@ def describe_own_cure(rest_usd6: int) -> str:
     if not rest_usd6:
         return "Anybody can distribute it, which should end the default."
     return (
-        f"Anybody can distribute it. About {dollars(rest_usd6)} more would then end the default for"
-        " a day. Whoever pays that does not get it back."
+        f"Anybody can distribute it. About {at_least(rest_usd6)} more would then end the default"
+        " for a day. Whoever pays that does not get it back."
     )
 
 

@@ -7,7 +7,7 @@ from rackstream.chain.plan import NEXT_BLOCK, Plan, Step, unrepeated
 from rackstream.chain.platform import Platform
 from rackstream.domain.errors import Conflict, ContractReverted
 from rackstream.domain.formatting import at_least, cents, dollars, price, utc
-from rackstream.domain.terms import grave_risk, ordinary_risk, standing
+from rackstream.domain.terms import OrderTerm, TermKind, grave_risk, ordinary_risk, standing
 from rackstream.domain.types import DAY_SECONDS, Address
 from rackstream.finance.auctions.messages import (
     describe_division,
@@ -26,6 +26,7 @@ _BINDING: Final = (
 _ENFORCED: Final = standing(
     "Once no loan is in default, anybody can end the auction without a sale."
 )
+_OUTSIDE: Final = "Machines and legal title pass outside the chain."
 _LAST_CALL: Final = (
     "This sells nothing yet. For one more day, anybody can bid or cure the default. Then somebody"
     " must close the auction within three days."
@@ -82,7 +83,7 @@ async def enforce(
         terms=[
             f"Others can bid for 30 days. {outcome}",
             *await _terms(platform, sale, bid_usd6, await sale.vehicle.read("prospectus")),
-            "The cluster is then retired, and debt that the price does not cover stays unpaid.",
+            "The cluster then retires, and debt that the price does not cover stays unpaid.",
             _ENFORCED,
             *([] if await auction.last_call_ends_at() is None else [_NEEDS_CALL]),
         ],
@@ -252,7 +253,9 @@ async def _terms(platform: Platform, sale: Sale, bid_usd6: int, document: bytes)
     return [
         _BINDING,
         "This bid is below the floor, and cannot win." if bid_usd6 < sale.floor_usd6 else wins,
-        standing(hand_over) if any(document) else ordinary_risk(hand_over),
+        OrderTerm(hand_over, TermKind.STANDING, gist=_OUTSIDE)
+        if any(document)
+        else ordinary_risk(hand_over),
         *describe_for_bidder(sale.prepaid),
     ]
 

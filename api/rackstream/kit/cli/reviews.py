@@ -28,6 +28,8 @@ def brief_review(plan: Plan, *, signer: str, look: Look, way_to_all: str) -> Ite
     yield from (_line(risk, review) for risk in review.risks if risk.is_cost)
     details = [_line(term, review) for term in review.own_details]
     yield from (f"  {line}" for line in details if not isinstance(line, Fact))
+    rules = of_kind(TermKind.STANDING, review.details)
+    yield from (f"  {rule.gist}" for rule in rules if rule.gist)
     if protected := _protected(review):
         yield Fact("Protected", protected)
     yield from (line for line in details if isinstance(line, Fact))

@@ -5,7 +5,7 @@ from functools import partial
 
 import pytest
 
-from rackstream.domain.formatting import at_least, dollars, utc
+from rackstream.domain.formatting import at_least, cents, dollars, utc
 from rackstream.finance.auctions.tasks import AuctionTasks
 from tests.support.chain.lagging import omitting
 from tests.support.contracts.enforcement import recover_wallet
@@ -79,8 +79,8 @@ def test_auction__lender_is_outbid__the_keeper_sells_and_returns_its_bid(
 
     book, cure = (int(answer["appraisal"][name]) for name in ("bookUsd6", "cureUsd6"))
     assert book == pytest.approx(300_000 * USD * (1 - 70 / (5 * 365)), rel=0.002)
-    assert f"Book value {dollars(book)}" in text_of(page.text)
-    assert f"Curing the default costs {dollars(cure)}" in text_of(page.text)
+    assert f"Book value {cents(book)}" in text_of(page.text)
+    assert f"Curing the default costs {at_least(cure)}" in text_of(page.text)
 
     # The leading bid is listed apart from the buyer's totals. The lender's is money to claim.
     lenders, buyers = (terminal.json(f"portfolio view {party}") for party in (lender, buyer))

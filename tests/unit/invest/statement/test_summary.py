@@ -7,7 +7,6 @@ from itertools import pairwise
 
 import pytest
 
-from rackstream.domain.formatting import dollars
 from rackstream.domain.revenue.ledger.work import GpuTime
 from rackstream.invest.portfolios.earnings import HolderPosition, StreamPosition
 from rackstream.invest.portfolios.ledger import EntryKind, LedgerEntry
@@ -91,9 +90,7 @@ def test_summary_of__fractions_of_a_cent__the_months_add_up_to_the_rounded_total
 
     assert sum(months) + rounding == total
     exact = [*cluster.months.values(), cluster.total]
-    assert [*months, total] == [
-        -Decimal(dollars(row.claimed_usd6).replace("$", "")) for row in exact
-    ]
+    assert [*months, total] == [-(row.claimed_usd6 // 10_000) * CENT for row in exact]
 
 
 def test_summary_of__two_claims__lists_each_as_its_receipt_does():

@@ -50,6 +50,12 @@ def test_text__any_income__shows_parts_that_add_up(accrued, forecast_usd6, text)
     assert BookValue(sheet, forecast_usd6).text == text
 
 
+def test_loss_usd6__one_trade_below_book_value__does_not_offset_one_above():
+    book_value = BookValue(BalanceSheet(hardware_usd6=100 * USD, supply=SHARE))
+
+    assert book_value.loss_usd6([(SHARE, 90 * USD), (2 * SHARE, 204 * USD)]) == 4 * USD
+
+
 def test_sell__no_market_to_compare_with__warns_of_the_book_value(
     financed_cluster, recorded_scenario, terminal, holder, customer
 ):
@@ -85,6 +91,8 @@ def test_buy__cluster_in_default__announces_the_portfolios_value(
     (position,) = get(f"/v1/portfolio/{customer}/positions")[0].json()["positions"]
     announced_usd6 = dollars_after("with a book value of", review)
     assert announced_usd6 == pytest.approx(int(position["currentValueUsd6"]), abs=USD // 10)
+    loss_usd6 = dollars_after("Immediate loss:", review)
+    assert loss_usd6 == pytest.approx(-int(position["currentGainUsd6"]), abs=USD // 10)
 
 
 def test_book_value__auction_with_unpaid_running_costs__is_what_the_sale_pays(
