@@ -10,9 +10,11 @@ import pytest
 
 from rackstream.chain import deployments, log_reader
 from rackstream.chain.client import ChainClient
+from rackstream.chain.connection.memory import ChainMemory
 from rackstream.chain.deployments import ContractRecord
 from rackstream.chain.node import LOGS_METHOD
 from rackstream.chain.scanning import event_cache, event_tables, rescans
+from rackstream.chain.views import DecodedEvent
 from rackstream.domain.errors import ChainRateLimited, ChainUnavailable, NodeRefused
 from tests.support.chain.lagging import misnumbering
 from tests.support.chain.own_node import Node
@@ -265,6 +267,38 @@ async def test_read__after_a_deep_reorganisation__forgets_the_old_events(read, n
     after, _ = await read(REGISTRY)
 
     assert after == before[:-1]
+
+
+@pytest.mark.parametrize("later_blocks", [0, 400], ids=["shallow", "deep"])
+async def test_decoded_events__after_a_reorganisation__lack_the_removed_event(
+    node, deployment, later_blocks
+):
+    memory = ChainMemory()
+
+    async def decoded_logs():
+        client = ChainClient.for_deployment(deployment, node.url, memory=memory)
+
+        async def read(blocks):
+            logs = await client.logs(
+                addresses=[REGISTRY], topics=(), from_block=blocks.start, to_block=blocks[-1]
+            )
+            return [DecodedEvent("Emitted", {}, log) for log in logs]
+
+        try:
+            blocks = range(1, (await client.block()).number + 1)
+            return [event.log for event in await client.decoded_events(REGISTRY, blocks, read)]
+        finally:
+            await client.close()
+
+    fork = node.rpc("evm_snapshot")
+    emit(node, REGISTRY, *TOPICS)
+    mine(node, later_blocks)
+    before = await decoded_logs()
+    node.rpc("evm_revert", fork)
+    mine(node, later_blocks + 10)
+
+    assert await decoded_logs() == before[:-1]
+    assert memory.events.tip is not None
 
 
 async def test_read__by_a_service__keeps_the_cache_up_to_date(read, node):

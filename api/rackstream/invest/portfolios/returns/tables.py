@@ -27,7 +27,7 @@ def returns_tables(found: ReturnsAnswer) -> list[Part]:
             f"{row.role}, in default" if row.is_in_default else row.role,
             "–" if row.invested_usd6 is None else at_least(row.invested_usd6),
             dollars(row.received_usd6),
-            "–" if row.value_usd6 is None else dollars(nearest_cent(row.value_usd6)),
+            dollars(nearest_cent(row.value_usd6)),
             "–" if row.irr_bps is None else yearly(row.irr_bps),
             row.value_basis,
         )
