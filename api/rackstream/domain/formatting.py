@@ -10,7 +10,7 @@ Each kind of figure has one rounding:
 """
 
 import re
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from datetime import UTC, datetime
 from decimal import Context, Decimal
 from fractions import Fraction
@@ -106,6 +106,11 @@ def cents(usd6: int) -> str:
     """Format dollars to the nearest cent. An amount below half a cent keeps all its digits."""
     rounded = nearest_cent(usd6)
     return dollars(rounded) if rounded else price(usd6)
+
+
+def rounding_down(amounts_usd6: Collection[int]) -> int:
+    """Return the line "Rounding" of a column whose amounts and total are all rounded down."""
+    return floor_cent(sum(amounts_usd6)) - sum(map(floor_cent, amounts_usd6))
 
 
 def add_up_in_cents(amounts_usd6: Sequence[int]) -> list[int]:

@@ -11,7 +11,7 @@ from typing import Final
 from fastapi import Request, Response
 
 from rackstream.domain.errors import TransactionRefused
-from rackstream.domain.formatting import UNIT, cents, counted, share_count
+from rackstream.domain.formatting import UNIT, at_least, counted, share_count
 from rackstream.domain.signing.codec import parse_address
 from rackstream.domain.types import Address, ClusterId
 from rackstream.finance.offerings.plans import subscribe
@@ -21,7 +21,7 @@ from rackstream.invest.notices.reader import NoticeReader
 from rackstream.invest.notices.trouble import Step
 from rackstream.invest.outlooks.reader import OutlookReader
 from rackstream.invest.trades.book_value import read_book_value
-from rackstream.invest.trades.messages import describe_quote
+from rackstream.invest.trades.messages import describe_quote, total
 from rackstream.invest.trades.orders import Order, Take, average_of, cost_of, units_of
 from rackstream.invest.trades.plans.planner import OfferDraft, near_market
 from rackstream.invest.trades.reader import TradeCache
@@ -79,7 +79,7 @@ async def get_quote(request: Request, address: str, price: str = "") -> Response
     cost_usd6 = cost_of(takes)
     price_usd6 = average_of(units_of(takes), cost_usd6)
     prospects = await _prospects(site, reading, cluster_id, price_usd6, cost_usd6)
-    return wallet_answer(text=text, cost=cents(cost_usd6), prospects=prospects)
+    return wallet_answer(text=text, cost=at_least(cost_usd6), prospects=prospects)
 
 
 async def _best_takes(site: Site, reading: BlockReader, order: Order, taker: Address) -> list[Take]:
@@ -95,12 +95,13 @@ async def _best_takes(site: Site, reading: BlockReader, order: Order, taker: Add
 async def _quote_offer(site: Site, reading: BlockReader, draft: OfferDraft) -> Response:
     usd6 = draft.shares * draft.price_usd6 // UNIT
     verb = "get" if draft.is_sale else "pay"
-    text = f"You {verb} {cents(usd6)} for {share_count(draft.shares)}, if it is taken."
+    amount = total(usd6, buys=not draft.is_sale)
+    text = f"You {verb} {amount} for {share_count(draft.shares)}, if it is taken."
     if draft.is_sale or not usd6:
         return wallet_answer(text=text)
     cluster_id = reading.known(draft.cluster_id)
     prospects = await _prospects(site, reading, cluster_id, draft.price_usd6, usd6)
-    return wallet_answer(text=text, cost=cents(usd6), prospects=prospects)
+    return wallet_answer(text=text, cost=at_least(usd6), prospects=prospects)
 
 
 @routes.wallet("/subscription-quote")
@@ -121,8 +122,8 @@ async def get_subscription_quote(request: Request, clusters: str, shares: str = 
     price_usd6 = offering.terms.price_usd6
     cost_usd6 = count * price_usd6
     return wallet_answer(
-        text=f"You pay {cents(cost_usd6)} for {counted(count, 'share')}.",
-        cost=cents(cost_usd6),
+        text=f"You pay {at_least(cost_usd6)} for {counted(count, 'share')}.",
+        cost=at_least(cost_usd6),
         prospects=await _prospects(site, reading, cluster_id, price_usd6, cost_usd6),
     )
 

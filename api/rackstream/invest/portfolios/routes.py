@@ -20,6 +20,7 @@ from rackstream.invest.notices.schemas import NoticesAnswer, notices_answer
 from rackstream.invest.portfolios.claims import plan_wallet_claim
 from rackstream.invest.portfolios.notices import POLL_SECONDS, NoticePolls
 from rackstream.invest.portfolios.plans import MAX_PREMIUM_PERCENT, Purchase, PurchasePlanner
+from rackstream.invest.portfolios.positions import rounding_of
 from rackstream.invest.portfolios.rate_file import RateFiles
 from rackstream.invest.portfolios.rates import DailyRates
 from rackstream.invest.portfolios.reader import PortfolioReader
@@ -54,7 +55,7 @@ _FEEDS: Final = {
     "ics": (Feed.calendar, "text/calendar"),
 }
 
-routes: Final = Routes(Path(__file__).parent, "portfolios")
+routes: Final = Routes(Path(__file__).parent, "portfolios", {"rounding": rounding_of})
 
 
 async def rates_of(site: Site, currency: str) -> DailyRates | None:

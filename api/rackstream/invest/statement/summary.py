@@ -18,6 +18,7 @@ from rackstream.domain.formatting import (
     dollars,
     floor_cent,
     one_line,
+    rounding_down,
     yearly,
 )
 from rackstream.invest.portfolios.ledger import EntryKind
@@ -225,8 +226,7 @@ def _claims(statement: IncomeStatement) -> Section:
         for claim in claims
     ]
     if len(claims) > 1:
-        shown_usd6 = sum(floor_cent(claim.amount_usd6) for claim in claims)
-        lines += _rounding([floor_cent(statement.claimed_usd6) - shown_usd6])
+        lines += _rounding([rounding_down([claim.amount_usd6 for claim in claims])])
         lines.append(Line("All claims", [_dollars(statement.claimed_usd6)], is_result=True))
     return Section("Your claims", ["US dollars"], lines)
 

@@ -145,6 +145,7 @@ FILTERS = {
     "rough_share_count": formatting.rough_share_count,
     "rough_price": formatting.rough_price,
     "at_least": formatting.at_least,
+    "rounding_down": formatting.rounding_down,
     "cents": formatting.cents,
     "percent": percent,
     "yearly": formatting.yearly,

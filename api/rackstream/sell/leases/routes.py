@@ -10,7 +10,7 @@ from starlette.exceptions import HTTPException
 from rackstream.chain.leases.book import read_book
 from rackstream.chain.plan import Plan
 from rackstream.chain.platform import Platform
-from rackstream.domain.formatting import add_up_in_cents
+from rackstream.domain.formatting import ceil_cent, floor_cent
 from rackstream.domain.leases.ssh_key import parse_ssh_key
 from rackstream.domain.signing.codec import parse_address
 from rackstream.domain.telemetry.epochs import epoch_start
@@ -58,16 +58,12 @@ async def lease_page(request: Request, lease_id: str) -> Response:
     lease = book.leases.get(parse_id(lease_id))
     if lease is None:
         raise HTTPException(404)
-    refunded, earned, held = add_up_in_cents(
-        [lease.refunded_usd6, lease.earned_usd6, lease.held_usd6]
-    )
+    parts_usd6 = lease.refunded_usd6, lease.earned_usd6, lease.held_usd6
     return site.page(
         "lease.html",
         reading=reading,
         lease=lease,
-        refunded_usd6=refunded,
-        earned_usd6=earned,
-        held_usd6=held,
+        rounding_usd6=ceil_cent(lease.paid_usd6) - sum(map(floor_cent, parts_usd6)),
         posted=book.offers[lease.offer_id],
         owed_usd6=book.owed_usd6.get(lease.holder, 0),
         cluster=await cluster_page(reading, lease.cluster_id),
