@@ -2,10 +2,23 @@
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from typing import Final
 
 from rackstream.chain.plan import Plan, Summary
-from rackstream.domain.formatting import cents
+from rackstream.domain.formatting import at_least, cents_down
 from rackstream.domain.terms import OrderTerm, Risk, TermKind, of_kind, risks_in
+
+_STANDING: Final = (
+    TermKind.OFFERED,
+    TermKind.KEPT_PROMISE,
+    TermKind.NOT_PROMISED,
+    TermKind.STANDING,
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Proceeds(Summary):
+    """The summary of an order whose amount is received. That of a plain `Summary` is paid."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,6 +56,31 @@ class Review:
             names_clusters=len(set(plan.invests_in)) > 1,
         )
 
+    @property
+    def amount(self) -> str:
+        """The summary's amount, rounded as its receipt will be. Empty without a summary."""
+        if self.summary is None:
+            return ""
+        show = cents_down if isinstance(self.summary, Proceeds) else at_least
+        return show(self.summary.usd6)
+
+    @property
+    def standing_terms(self) -> list[OrderTerm]:
+        """The details that are the same for all orders of this kind in the cluster."""
+        terms = (term for term in self.details if isinstance(term, OrderTerm))
+        return [term for term in terms if term.kind in _STANDING]
+
+    @property
+    def own_details(self) -> list[str]:
+        """The details of this very order, which its summary does not have."""
+        left_out = {*self.standing_terms, *of_kind(TermKind.RESTATEMENT, self.details)}
+        return [term for term in self.details if term not in left_out]
+
+    @property
+    def accepts_standing_terms(self) -> bool:
+        """Whether the order accepts an offering's terms, as a subscription does."""
+        return bool(of_kind(TermKind.OFFERED, self.details))
+
     def heading_of(self, term: OrderTerm) -> str:
         if self.names_clusters and term.cluster_id:
             return f"Cluster {term.cluster_id}: {term.heading}"
@@ -51,7 +89,7 @@ class Review:
     def lines(self) -> Iterator[str]:
         """Return the review as lines for a terminal, without the details."""
         if self.summary:
-            yield f"{self.summary.title}: {cents(self.summary.usd6)}"
+            yield f"{self.summary.title}: {self.amount}"
             yield from (f"  {name}: {value}" for name, value in self.summary.facts)
         yield from (f"  {risk}" for risk in self.risks if risk.is_cost)
         if self.protections:

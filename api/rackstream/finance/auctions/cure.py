@@ -16,7 +16,7 @@ from rackstream.chain.plan import Plan, Step, Summary
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
 from rackstream.domain.errors import NoStatement
-from rackstream.domain.formatting import dollars
+from rackstream.domain.formatting import at_least, dollars
 from rackstream.domain.leases.gpu_lease import GpuLease
 from rackstream.domain.terms import Risk, grave_risk, ordinary_risk
 from rackstream.domain.types import Address, ClusterId
@@ -26,6 +26,7 @@ from rackstream.finance.auctions.reader import AuctionReader, Sale, Stage
 from rackstream.finance.auctions.waiting import Waiting, cure_usd6
 from rackstream.finance.loans.plans.lending import repay
 from rackstream.finance.loans.reader.loans import read_loans
+from rackstream.kit.review import Proceeds
 from rackstream.own.shares.payment_risks import PaymentRisks
 from rackstream.sell.leases.plans import stated_settlement
 from rackstream.sell.leases.tasks import PARALLEL_LEASES
@@ -181,12 +182,12 @@ def _moving(
         settlements or waiting.steps,
         terms=[BLOCKED_WARNING] if waiting.is_prepaid_blocked else [],
         later=later,
-        summary=Summary("Distribute", "the pending funds of", usd6, facts, cluster_id),
+        summary=Proceeds("Distribute", "the pending funds of", usd6, facts, cluster_id),
     )
 
 
 def _after_moving(cluster_id: int, rest_usd6: int, *, is_forced: bool) -> list[str]:
-    later = [f"Pay the rest, about {dollars(rest_usd6)}, if you agree."] if rest_usd6 else []
+    later = [f"Pay the rest, about {at_least(rest_usd6)}, if you agree."] if rest_usd6 else []
     if is_forced:
         later.append(describe_expiry(cluster_id))
     return later

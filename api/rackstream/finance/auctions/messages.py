@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from rackstream.chain.contracts import DecodedEvent
 from rackstream.chain.views import WaterfallState
-from rackstream.domain.formatting import UNIT, add_up_in_cents, at_least, dollars, price, utc
+from rackstream.domain.formatting import UNIT, add_up_in_cents, at_least, cents, dollars, price, utc
 from rackstream.finance.auctions.reader import Appraisal, Sale, Stage
 from rackstream.finance.auctions.schedule import CALL_CLOSING_SECONDS
 from rackstream.finance.auctions.waiting import MIN_USD6, WaitingMoney
@@ -102,7 +102,7 @@ def describe_per_share(parts: PriceDivision, supply: int) -> str:
 
 def describe_appraisal(appraisal: Appraisal) -> str:
     fair = at_least(appraisal.fair_usd6)
-    cure = dollars(appraisal.cure_usd6)
+    cure = at_least(appraisal.cure_usd6)
     text = f"Keepers close no auction below {fair}, but anybody else can."
     if appraisal.is_floor:
         text = f"The floor is {fair}: nothing is sold for less. A failed auction lowers it by 25 %."
@@ -139,8 +139,8 @@ def describe_own_cure(rest_usd6: int) -> str:
     if not rest_usd6:
         return "Anybody can distribute it, which should end the default."
     return (
-        f"Anybody can distribute it. About {dollars(rest_usd6)} more would then end the default for"
-        " a day. Whoever pays that does not get it back."
+        f"Anybody can distribute it. About {at_least(rest_usd6)} more would then end the default"
+        " for a day. Whoever pays that does not get it back."
     )
 
 
@@ -158,7 +158,7 @@ def describe_sale(sale: Sale, now: int) -> Iterator[str]:
         name = "The price paid" if sale.is_sold else "The leading bid would pay"
         yield f"{name} {describe_division(sale.division)}."
     if appraisal := sale.appraisal:
-        yield f"The book value is {dollars(appraisal.book_usd6)}. {describe_appraisal(appraisal)}"
+        yield f"The book value is {cents(appraisal.book_usd6)}. {describe_appraisal(appraisal)}"
     yield from describe_for_bidder(sale.prepaid)
     for bid in sale.bids:
         yield f"  {utc(bid.at)}  {bid.bidder}  {price(bid.amount_usd6)}"
