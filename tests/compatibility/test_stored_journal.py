@@ -52,10 +52,10 @@ def test_deposit__mined_and_its_event_omitted__is_not_repeated(
 
     monkeypatch.setattr(ChainClient, "read_logs", omit_the_deposit)
 
-    assert "You already deposited $7.00" in deposit_again()
+    assert "You have already deposited $7.00" in deposit_again()
     # The journal is now in the data folder, so it survives the loss of the cache.
     shutil.rmtree(tmp_path / "cache")
-    assert "You already deposited $7.00" in deposit_again()
+    assert "You have already deposited $7.00" in deposit_again()
     # Without any journal, the deposit is sent again.
     shutil.rmtree(tmp_path / "data/rackstream/journal")
     assert "Transaction 0x" in deposit_again()

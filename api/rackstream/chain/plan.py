@@ -142,7 +142,7 @@ class Plan:
     """Plans the same again, without finished work. See `rechecked`."""
 
     find_repeat: Callable[[], Awaitable[str | None]] | None = field(default=None, compare=False)
-    """Returns what `done_before` would be now. See `unrepeated`."""
+    """Returns what `done_before` would be now. See `unrepeated` and `sending/repeats.py`."""
 
     @property
     def is_bound(self) -> bool:
@@ -180,24 +180,18 @@ def rechecked[**Parameters](
 def unrepeated[**Parameters](
     planner: Callable[Parameters, Awaitable[Plan]],
 ) -> Callable[Parameters, Coroutine[None, None, Plan]]:
-    """Decorate a planner that sets `done_before`. Its plan is not sent if another run of the same
-    account does the same first."""
+    """Decorate a planner that sets `done_before` from the chain's state. Its plan is not sent if
+    another run of the same account does the same first."""
 
     @wraps(planner)
     async def plan_once(*values: Parameters.args, **named: Parameters.kwargs) -> Plan:
-        replan = partial(planner, *values, **named)
-        return unless_repeated(await replan(), replan)
+        async def find_repeat() -> str | None:
+            return (await planner(*values, **named)).done_before
+
+        plan = await planner(*values, **named)
+        return plan if plan.done_before else replace(plan, find_repeat=find_repeat)
 
     return plan_once
-
-
-def unless_repeated(plan: Plan, replan: Planner) -> Plan:
-    """Like `unrepeated`, for a plan that is made again in another way."""
-
-    async def find_repeat() -> str | None:
-        return (await replan()).done_before
-
-    return plan if plan.done_before else replace(plan, find_repeat=find_repeat)
 
 
 def require_same_calls(fresh: Plan, unsent: Sequence[Step]) -> None:

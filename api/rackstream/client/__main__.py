@@ -29,7 +29,8 @@ from rackstream.chain import deployments
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import InferencePayments
 from rackstream.chain.record.journal import TransactionJournal
-from rackstream.chain.sending.deposits import describe_same_deposit, locked_channels
+from rackstream.chain.sending.deposits import locked_channels, same_deposit
+from rackstream.chain.sending.repeats import SPENDING_SECONDS
 from rackstream.chain.signer import use_up_nonces, wait_until_idle
 from rackstream.client.chat import Answered, ask
 from rackstream.client.client import Balance, Client, offered_terms
@@ -114,7 +115,7 @@ def _parser() -> argparse.ArgumentParser:
     deposit = commands.add_parser("deposit", help="add to the balance for inference")
     deposit.add_argument("amount", type=_usd6, help="dollars")
     deposit.add_argument(
-        "--again", action="store_true", help="repeat a deposit that you made in the last 24 hours"
+        "--again", action="store_true", help="repeat a deposit that you made in the last five days"
     )
     for command in (session, deposit):
         command.add_argument("--gateway", help="a gateway's URL, to look up its account")
@@ -308,7 +309,8 @@ async def _deposit(
     if not arguments.again:
         # Read before the check, so that only one of two runs at once can deposit.
         nonce = await client.nonce_of(own)
-        if same := await describe_same_deposit(payments, own, own, usd6, await wallet.now()):
+        history = same_deposit(payments, own, own, usd6)
+        if same := await history(await wallet.now() - SPENDING_SECONDS):
             raise Conflict(f"{same} Add --again to do it once more.")
         client.journal.require_no_repeat(own, [payments.step("depositFor", own, usd6, text="")])
     await wallet.deposit(usd6, nonce=nonce)

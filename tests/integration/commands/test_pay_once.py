@@ -241,7 +241,7 @@ def test_payment__neither_receipt_nor_event__stops_until_the_node_knows(
     faulty_provider.refuses_receipts = True
     assert "not sent, because it could pay twice" in pay()
     faulty_provider.refuses_receipts = False
-    assert "You already deposited $7.00" in pay()
+    assert "You have already deposited $7.00" in pay()
 
     assert len(events_after(event, start_block)) == 1
 

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Final
 import click
 
 from rackstream.kit.cli.nouns import Noun
-from rackstream.kit.cli.options import SixDecimals, Wallet, again_option, cluster_argument
+from rackstream.kit.cli.options import SixDecimals, Wallet, cluster_argument
 
 if TYPE_CHECKING:
     from rackstream.chain.sending.plans import Sent
@@ -32,7 +32,7 @@ async def view(run: Run, cluster_id: int) -> None:
     run.show(auction_answer(block, cluster_id, sale), *describe_sale(sale, now))
 
 
-@auction.sends("enforce", signer="the agent of a loan in default, or later a large lender")
+@auction.idempotent("enforce", signer="the agent of a loan in default, or later a large lender")
 @cluster_argument
 @click.option(
     "--amount",
@@ -58,10 +58,9 @@ async def enforce(run: Run, cluster_id: int, amount: int, rank: int | None) -> N
     _say_outcome(run, await run.send(plan))
 
 
-@auction.sends("bid", signer="the bidder")
+@auction.spends("bid", signer="the bidder")
 @cluster_argument
 @click.option("--amount", type=SixDecimals(), required=True, help="Your whole bid, in dollars.")
-@again_option
 async def bid(run: Run, cluster_id: int, amount: int, again: bool) -> None:
     """Bid for a cluster. You pay at once. If the auction still holds money from your earlier bids,
     you pay only the difference."""
@@ -71,7 +70,7 @@ async def bid(run: Run, cluster_id: int, amount: int, again: bool) -> None:
     _say_outcome(run, await run.send(plan, again=again))
 
 
-@auction.sends("close", signer="anybody")
+@auction.idempotent("close", signer="anybody")
 @cluster_argument
 async def close(run: Run, cluster_id: int) -> None:
     """Sell the cluster to the highest bidder once bidding has ended. Keepers do this too.
@@ -104,7 +103,7 @@ async def close(run: Run, cluster_id: int) -> None:
             run.say(f"{note} Keepers do that, or run `rackstream income distribute {cluster_id}`.")
 
 
-@auction.sends("cure", signer="anybody")
+@auction.idempotent("cure", signer="anybody")
 @cluster_argument
 @click.option(
     "--loan",
@@ -146,7 +145,7 @@ async def cure(run: Run, cluster_id: int, rank: int | None, pay_rest: bool) -> N
     )
 
 
-@auction.sends("withdraw", signer="anybody; the money goes to the bidder or its payee")
+@auction.idempotent("withdraw", signer="anybody; the money goes to the bidder or its payee")
 @cluster_argument
 @click.option("--owner", type=Wallet(), help="The bidder. Default: the account that signs.")
 async def withdraw(run: Run, cluster_id: int, owner: Address | None) -> None:

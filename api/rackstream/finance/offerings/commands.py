@@ -12,7 +12,7 @@ from rackstream.domain.errors import ChainError, InvalidInput, PeerUnavailable
 from rackstream.domain.formatting import counted, price
 from rackstream.finance.offerings.payment_options import WantedPayment, payment_options
 from rackstream.kit.cli.nouns import Noun
-from rackstream.kit.cli.options import InputFile, Wallet, again_option, cluster_argument
+from rackstream.kit.cli.options import InputFile, Wallet, cluster_argument
 
 if TYPE_CHECKING:
     from rackstream.chain.sending.plans import Sent
@@ -99,7 +99,7 @@ async def view(run: Run, cluster_id: int, prospectus: Path | None = None) -> Non
         run.warn(warning)
 
 
-@offering.sends("subscribe", signer="the account that pays")
+@offering.spends("subscribe", signer="the account that pays")
 @cluster_argument
 @click.option(
     "--shares", type=click.IntRange(*WHOLE_SHARES), required=True, help="Number of whole shares."
@@ -115,7 +115,6 @@ async def view(run: Run, cluster_id: int, prospectus: Path | None = None) -> Non
     help="--shares includes the investor’s earlier subscriptions. Only the rest is paid for.",
 )
 @_prospectus_option
-@again_option
 async def subscribe(
     run: Run,
     cluster_id: int,
@@ -157,7 +156,7 @@ async def subscribe(
         run.say(text, investor=who, shares=count, paidUsd6=paid)
 
 
-@offering.sends("unsubscribe", signer="the investor")
+@offering.idempotent("unsubscribe", signer="the investor")
 @cluster_argument
 async def unsubscribe(run: Run, cluster_id: int) -> None:
     """Cancel your subscription and get the whole price back.
@@ -174,7 +173,7 @@ async def unsubscribe(run: Run, cluster_id: int) -> None:
     run.say(text, shares=shares, refundedUsd6=paid)
 
 
-@offering.sends("refund", signer="anybody")
+@offering.idempotent("refund", signer="anybody")
 @cluster_argument
 @click.option("--investor", type=Wallet(), help="The investor to pay. Default: the signer.")
 @click.option("--all", "everybody", is_flag=True, help="Pay every investor to whom money is due.")
@@ -200,7 +199,7 @@ async def refund(run: Run, cluster_id: int, investor: Address | None, everybody:
     await multicall.require_done(run, missing, sent)
 
 
-@offering.sends("create", signer="the registrar", deploys=True, check="sources")
+@offering.idempotent("create", signer="the registrar", deploys=True, check="sources")
 @_file_option
 @click.option(
     "--sponsor",
@@ -269,7 +268,7 @@ async def create(
         run.say(f"The funding is open: `rackstream offering view {cluster_id}`")
 
 
-@offering.sends("finalize", signer="the sponsor", deploys=True)
+@offering.idempotent("finalize", signer="the sponsor", deploys=True)
 @cluster_argument
 @_file_option
 async def finalize(run: Run, cluster_id: int, path: Path) -> None:
@@ -299,7 +298,7 @@ async def finalize(run: Run, cluster_id: int, path: Path) -> None:
         )
 
 
-@offering.sends("cancel", signer="the sponsor or the trustee")
+@offering.idempotent("cancel", signer="the sponsor or the trustee")
 @cluster_argument
 async def cancel(run: Run, cluster_id: int) -> None:
     """Cancel an offering permanently, so that investors get their money back.
@@ -316,7 +315,7 @@ async def cancel(run: Run, cluster_id: int) -> None:
     )
 
 
-@offering.sends("allot", signer="anybody")
+@offering.idempotent("allot", signer="anybody")
 @cluster_argument
 async def allot(run: Run, cluster_id: int) -> None:
     """Issue the shares to the investors who paid for them.
@@ -351,7 +350,7 @@ async def allot(run: Run, cluster_id: int) -> None:
     run.say(text, state=state.name.lower(), issued=issued, refused=refused)
 
 
-@offering.sends("pay-supplier", signer="anybody")
+@offering.idempotent("pay-supplier", signer="anybody")
 @cluster_argument
 @click.option("--pay-old-payee", is_flag=True, help="Pay although the payee is being replaced.")
 async def pay_supplier(run: Run, cluster_id: int, pay_old_payee: bool) -> None:
@@ -395,7 +394,7 @@ async def pay_supplier(run: Run, cluster_id: int, pay_old_payee: bool) -> None:
         run.warn(acceptance.late_risk or acceptance.describe())
 
 
-@offering.sends("return-funds", signer="the account that pays; usually the supplier")
+@offering.spends("return-funds", signer="the account that pays; usually the supplier")
 @cluster_argument
 @payment_options("give back")
 async def return_funds(

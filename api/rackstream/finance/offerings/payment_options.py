@@ -12,7 +12,7 @@ import click
 
 from rackstream.base.option_names import option
 from rackstream.domain.formatting import price
-from rackstream.kit.cli.options import SixDecimals, again_option
+from rackstream.kit.cli.options import SixDecimals
 
 if TYPE_CHECKING:
     from rackstream.chain.plan import Plan
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 
 def payment_options[Function: Callable[..., Any]](verb: str) -> Callable[[Function], Function]:
-    """Return a decorator that adds `--amount`, `--total` and `--again`. `verb` is for the help."""
+    """Return a decorator that adds `--amount` and `--total`. `verb` is for the help."""
     amount = click.option("--amount", type=SixDecimals(), help=f"Dollars to {verb} now.")
     total = click.option(
         "--total",
@@ -30,7 +30,7 @@ def payment_options[Function: Callable[..., Any]](verb: str) -> Callable[[Functi
         help=f"Instead: dollars to {verb} in all, with this account's earlier payments. Only the"
         " rest is sent, so the command is safe to repeat.",
     )
-    return lambda function: amount(total(again_option(function)))
+    return lambda function: amount(total(function))
 
 
 @dataclass(frozen=True)
@@ -61,22 +61,19 @@ class WantedPayment:
         `done` is the wording for the earlier payments, such as "lent {} to this loan".
         """
         from rackstream.chain.plan import OutOfDate, Plan
-        from rackstream.chain.sending.repeats import describe_repeat, total_of
+        from rackstream.chain.sending.repeats import among, once, total_of
 
-        earlier = await read_paid()
-        paid_usd6 = total_of(earlier)
+        paid_usd6 = total_of(await read_paid())
         if paid_usd6:
             run.say(f"{run.address} has already {done.format(price(paid_usd6))}")
-        usd6 = self.amount_usd6 or 0
-        if self.total_usd6 is not None:
-            usd6 = self.total_usd6 - paid_usd6
-            if usd6 <= 0:
-                note = f"nothing sent: the total of {price(self.total_usd6)} is reached"
-                return await run.send(Plan(note=note))
-
-        async def find_repeat() -> str | None:
-            wording = done.format(price(usd6))
-            return await describe_repeat(run.platform, await read_paid(), usd6, wording)
+        if self.total_usd6 is None:
+            usd6 = self.amount_usd6 or 0
+            history = among(run.platform, read_paid, usd6, done.format(price(usd6)))
+            plan = await once(run.platform, plan_for(usd6), history)
+            return await run.send(plan, again=self.again)
+        if self.total_usd6 <= paid_usd6:
+            note = f"nothing sent: the total of {price(self.total_usd6)} is reached"
+            return await run.send(Plan(note=note))
 
         async def require_within_total() -> None:
             if total_of(await read_paid()) > paid_usd6:
@@ -85,8 +82,5 @@ class WantedPayment:
                     " that you set"
                 )
 
-        plan = await plan_for(usd6)
-        if self.total_usd6 is not None:
-            return await run.send(replace(plan, recheck=require_within_total))
-        plan = replace(plan, done_before=await find_repeat(), find_repeat=find_repeat)
-        return await run.send(plan, again=self.again)
+        plan = await plan_for(self.total_usd6 - paid_usd6)
+        return await run.send(replace(plan, recheck=require_within_total))

@@ -64,7 +64,7 @@ async def waiting(run: Run, owner: Address | None) -> None:
     run.show(due_votes_answer(block, found), *(lines or [f"No vote waits for {owner}."]))
 
 
-@vote.sends("delegate", signer="the holder")
+@vote.idempotent("delegate", signer="the holder")
 @cluster_argument
 @click.option("--to", type=Wallet(), help="The account that votes with your shares. Default: you.")
 async def delegate(run: Run, cluster_id: int, to: Address | None) -> None:
@@ -76,7 +76,7 @@ async def delegate(run: Run, cluster_id: int, to: Address | None) -> None:
     _say_outcome(run, await run.send(plan))
 
 
-@vote.sends("undelegate", signer="the holder")
+@vote.idempotent("undelegate", signer="the holder")
 @cluster_argument
 async def undelegate(run: Run, cluster_id: int) -> None:
     """Stop delegating your votes, to make transfers cheaper. Open votes are not affected."""
@@ -87,7 +87,7 @@ async def undelegate(run: Run, cluster_id: int) -> None:
     _say_outcome(run, await run.send(plan))
 
 
-@vote.sends("propose", signer="a holder of 1 % of the shares, the sponsor or the trustee")
+@vote.idempotent("propose", signer="a holder of 1 % of the shares, the sponsor or the trustee")
 @cluster_argument
 @request_options
 @click.option("--agree", metavar="CALL", multiple=True, help="Agree to a call of `consent list`.")
@@ -131,7 +131,7 @@ async def propose(
     _say_outcome(run, await run.send(planner))
 
 
-@vote.sends("withdraw", signer="the proposer")
+@vote.idempotent("withdraw", signer="the proposer")
 @cluster_argument
 @_proposal_argument
 async def withdraw(run: Run, cluster_id: int, proposal: str) -> None:
@@ -142,7 +142,7 @@ async def withdraw(run: Run, cluster_id: int, proposal: str) -> None:
     _say_outcome(run, await run.send(plan))
 
 
-@vote.sends("cast", signer="a holder, or its delegate")
+@vote.idempotent("cast", signer="a holder, or its delegate")
 @cluster_argument
 @_proposal_argument
 @click.argument("choice", type=click.Choice(CHOICES))
@@ -154,7 +154,7 @@ async def cast(run: Run, cluster_id: int, proposal: str, choice: str) -> None:
     _say_outcome(run, await run.send(plan))
 
 
-@vote.sends("execute", signer="anybody")
+@vote.idempotent("execute", signer="anybody")
 @cluster_argument
 @_proposal_argument
 async def execute(run: Run, cluster_id: int, proposal: str) -> None:
@@ -169,7 +169,7 @@ async def execute(run: Run, cluster_id: int, proposal: str) -> None:
     await _say_course(run, cluster_id, proposal)
 
 
-@vote.sends("complete", signer="anybody, or in a sale the buyer")
+@vote.idempotent("complete", signer="anybody, or in a sale the buyer")
 @cluster_argument
 @_proposal_argument
 async def complete(run: Run, cluster_id: int, proposal: str) -> None:
@@ -181,7 +181,7 @@ async def complete(run: Run, cluster_id: int, proposal: str) -> None:
         await _say_course(run, cluster_id, proposal)
 
 
-@vote.sends("hand-over", signer="the sponsor, then trustee and lead agent", deploys=True)
+@vote.idempotent("hand-over", signer="the sponsor, then trustee and lead agent", deploys=True)
 @cluster_argument
 async def hand_over(run: Run, cluster_id: int) -> None:
     """Make the holders' voting contract the cluster's sponsor.

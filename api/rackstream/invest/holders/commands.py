@@ -16,7 +16,6 @@ from rackstream.kit.cli.options import (
     SixDecimals,
     UtcTime,
     Wallet,
-    again_option,
     cluster_argument,
 )
 from rackstream.own.shares.commands import share
@@ -43,11 +42,10 @@ class _RecordDate(UtcTime):
         return record_time(value, second) if isinstance(value, str) else second
 
 
-@share.sends("transfer", signer="the holder")
+@share.spends("transfer", signer="the holder")
 @cluster_argument
 @click.option("--to", type=Wallet(), required=True, help="The receiving wallet.")
 @click.option("--shares", "amount", type=SHARES, required=True, help="Number of shares.")
-@again_option
 async def transfer(run: Run, cluster_id: int, to: Address, amount: int, again: bool) -> None:
     """Give shares to an admitted wallet. Income that has not streamed yet goes with them."""
     from rackstream.invest.holders.transfers import plan_transfer
@@ -99,7 +97,7 @@ async def list_holders(run: Run, cluster_id: int, at: int | None, path: Path | N
     run.show(document, summary, f"Written to {path}.")
 
 
-@income.sends("pay-holders", signer="anybody; it pays only the gas")
+@income.idempotent("pay-holders", signer="anybody; it pays only the gas")
 @cluster_argument
 @click.option(
     "--min-dollars",

@@ -1,11 +1,15 @@
 """Plans a holder's transfer of shares."""
 
+from dataclasses import replace
+from functools import partial
+
 from rackstream.base.option_names import uses_keywords
+from rackstream.chain.contracts import DecodedEvent
 from rackstream.chain.plan import NEXT_BLOCK, OutOfDate, Plan
 from rackstream.chain.platform import Platform
-from rackstream.chain.views import Log
+from rackstream.chain.sending.repeats import SPENDING_SECONDS, Logged, once
 from rackstream.domain.errors import InvalidInput, TransactionRefused
-from rackstream.domain.formatting import price, share_count, shares, utc
+from rackstream.domain.formatting import price, share_count, shares
 from rackstream.domain.types import Address
 from rackstream.invest.notices.reader import NoticeReader
 from rackstream.invest.trades.accrued_terms import describe_accrued, sellers_risks
@@ -19,6 +23,29 @@ async def plan_transfer(
     platform: Platform, owner: Address, *, cluster_id: int, to: Address, units: int
 ) -> Plan:
     """Raises InvalidInput, or TransactionRefused with the share's reason."""
+    history = Logged(
+        f"transferred {share_count(units)} of cluster {cluster_id} to {to}",
+        await platform.share(cluster_id),
+        "Transfer",
+        {"from": owner, "to": to, "value": units},
+        is_same=partial(_is_gift, platform),
+    )
+    since = await platform.now() - SPENDING_SECONDS
+    earlier = await history.newest(since)
+
+    async def recheck() -> None:
+        if await history.newest(since) not in (earlier, None):
+            raise OutOfDate(
+                "another transaction has made the same transfer, so this one may be a duplicate"
+            )
+
+    planning = _plan_transfer(platform, owner, cluster_id=cluster_id, to=to, units=units)
+    return replace(await once(platform, planning, history), recheck=recheck)
+
+
+async def _plan_transfer(
+    platform: Platform, owner: Address, *, cluster_id: int, to: Address, units: int
+) -> Plan:
     share = await platform.share(cluster_id)
     if not units or to == owner:
         raise InvalidInput(
@@ -45,32 +72,7 @@ async def plan_transfer(
         if not await platform.identity.can_receive(to):
             reason = f"{to} is not admitted as an investor. {_how_to_admit(platform, to)}"
         raise TransactionRefused(f"the shares cannot be transferred: {reason}", value=to)
-
-    async def equal_transfers() -> list[Log]:
-        """List the owner's plain transfers of as many shares to this receiver, newest first."""
-        events = share.newest_first(
-            ["Transfer"], from_block=platform.block_of("ClusterRegistry"), first_indexed=owner
-        )
-        return [
-            event.log
-            async for event in events
-            if (event.fields["to"], event.fields["value"]) == (to, units)
-            and not await _is_sale(platform, event.log, to)
-        ]
-
-    earlier = await equal_transfers()
-
-    async def recheck() -> None:
-        if len(await equal_transfers()) != len(earlier):
-            raise OutOfDate(
-                "another transaction has made the same transfer, so this one may be a duplicate"
-            )
-
     what = f"{share_count(units)} of cluster {cluster_id} to {to}"
-    done_before = None
-    if earlier:
-        block = await platform.client.block(earlier[0].block_number)
-        done_before = f"You have already transferred {what}, on {utc(block.time)}."
     unclaimed = await share.claimable_usd6(owner, block=NEXT_BLOCK)
     sheet = await read_balance_sheet(
         NoticeReader(platform), await newest_block(platform), cluster_id
@@ -83,19 +85,18 @@ async def plan_transfer(
             f"You keep the income streamed so far, of which {price(unclaimed)} is not claimed yet.",
             *describe_accrued(sheet),
         ],
-        done_before=done_before,
-        recheck=recheck,
         title=f"Transfer {share_count(units)}",
     )
 
 
-async def _is_sale(platform: Platform, transfer: Log, buyer: Address) -> bool:
+async def _is_gift(platform: Platform, transfer: DecodedEvent) -> bool:
+    """Whether a transfer was no part of a trade."""
     if platform.deployment.find("ShareMarket") is None:
-        return False
-    block = transfer.block_number
+        return True
+    block = transfer.log.block_number
     market = platform.contract("ShareMarket")
-    return any(
-        trade.log.tx_hash == transfer.tx_hash and trade.fields["buyer"] == buyer
+    return not any(
+        (trade.log.tx_hash, trade.fields["buyer"]) == (transfer.log.tx_hash, transfer.fields["to"])
         for trade in await market.events(["Traded"], from_block=block, to_block=block)
     )
 

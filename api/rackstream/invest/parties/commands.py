@@ -33,7 +33,7 @@ async def list_parties(run: Run, cluster_id: int) -> None:
     run.show(answer, *party_tables(parties))
 
 
-@cluster.sends("introduce", signer="the cluster's operator, sponsor, trustee or other officer")
+@cluster.idempotent("introduce", signer="the cluster's operator, sponsor, trustee or other officer")
 @cluster_argument
 @click.option("--name", required=True, help='Your name. "" withdraws what you have published.')
 @click.option("--website", default="", metavar="URL", help="It must begin with https://.")

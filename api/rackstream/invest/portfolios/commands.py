@@ -160,7 +160,7 @@ async def lost_key(run: Run, wallet: Address) -> None:
     run.show(lost, *lost.lines())
 
 
-@portfolio.sends("buy", signer="the buyer")
+@portfolio.idempotent("buy", signer="the buyer")
 @click.option("--dollars", type=SixDecimals(), required=True, help="The maximum to spend.")
 @click.option(
     "--operator-cap",

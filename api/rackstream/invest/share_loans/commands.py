@@ -6,7 +6,7 @@ import click
 
 from rackstream.domain.types import Address, ClusterId
 from rackstream.kit.cli.nouns import Noun
-from rackstream.kit.cli.options import SHARES, SixDecimals, Wallet, again_option, cluster_argument
+from rackstream.kit.cli.options import SHARES, SixDecimals, Wallet, cluster_argument
 
 if TYPE_CHECKING:
     from rackstream.chain.plan import Plan
@@ -94,7 +94,7 @@ async def view(run: Run, cluster_id: int, borrower: Address | None) -> None:
     )
 
 
-@share_loan.sends("offer", signer="the lender")
+@share_loan.offers("offer", signer="the lender")
 @cluster_argument
 @click.option("--dollars", type=SixDecimals(), required=True, help="Total for all borrowers.")
 @click.option("--limit", type=SixDecimals(), required=True, help="The maximum loan per share.")
@@ -110,7 +110,6 @@ async def view(run: Run, cluster_id: int, borrower: Address | None) -> None:
 @click.option("--min-dollars", type=SixDecimals(), help="The smallest loan that you accept.")
 @click.option("--borrower", type=Wallet(), help="The only account that may borrow.")
 @_hours_option
-@again_option
 async def post_offer(
     run: Run,
     cluster_id: int,
@@ -139,7 +138,7 @@ async def post_offer(
     await _send(run, await plan_offer(await _open(run, run.address), draft), again)
 
 
-@share_loan.sends("cancel", signer="the lender")
+@share_loan.idempotent("cancel", signer="the lender")
 @click.argument("offer")
 async def cancel(run: Run, offer: str) -> None:
     """Withdraw what is left of your offer."""
@@ -148,7 +147,7 @@ async def cancel(run: Run, offer: str) -> None:
     await _send(run, await plan_cancel(await _open(run, run.address), offer))
 
 
-@share_loan.sends("admit", signer="a KYC provider")
+@share_loan.idempotent("admit", signer="a KYC provider")
 @cluster_argument
 @_borrower_option
 async def admit(run: Run, cluster_id: int, borrower: Address) -> None:
@@ -170,12 +169,11 @@ async def admit(run: Run, cluster_id: int, borrower: Address) -> None:
     run.say(f"The loan wallet {wallet} of {borrower} {state}.", wallet=wallet)
 
 
-@share_loan.sends("borrow", signer="the borrower")
+@share_loan.spends("borrow", signer="the borrower")
 @click.argument("offer")
 @click.option("--dollars", type=SixDecimals(), required=True, help="How much to borrow.")
 @click.option("--shares", type=SHARES, help="Collateral to add. Default: the fewest needed.")
 @click.option("--borrower", type=Wallet(), help="A lost wallet that yours has replaced.")
-@again_option
 async def borrow(
     run: Run, offer: str, dollars: int, shares: int | None, borrower: Address | None, again: bool
 ) -> None:
@@ -186,11 +184,10 @@ async def borrow(
     await _send(run, await plan_borrowing(context, offer, dollars, shares, borrower), again)
 
 
-@share_loan.sends("repay", signer="anybody but the lender")
+@share_loan.spends("repay", signer="anybody but the lender")
 @cluster_argument
 @_own_option
 @click.option("--dollars", type=SixDecimals(), help="How much to repay. Default: all.")
-@again_option
 async def repay(
     run: Run, cluster_id: int, borrower: Address | None, dollars: int | None, again: bool
 ) -> None:
@@ -210,12 +207,11 @@ async def repay(
         await _send(run, plan)
 
 
-@share_loan.sends("release", signer="anybody; with --to, the borrower")
+@share_loan.spends("release", signer="anybody; with --to, the borrower")
 @cluster_argument
 @_own_option
 @click.option("--to", type=Wallet(), help="Send the shares to this investor instead.")
 @click.option("--shares", type=SHARES, help="With --to: how many. Default: all.")
-@again_option
 async def release(
     run: Run,
     cluster_id: int,
@@ -234,7 +230,7 @@ async def release(
     await _send(run, await plan, again)
 
 
-@share_loan.sends("set-price", signer="the borrower")
+@share_loan.idempotent("set-price", signer="the borrower")
 @cluster_argument
 @_own_option
 @click.option(
@@ -251,7 +247,7 @@ async def set_price(
     await _send(run, await plan_price(context, loan, price, hours))
 
 
-@share_loan.sends("collect", signer="anybody")
+@share_loan.idempotent("collect", signer="anybody")
 @cluster_argument
 @_own_option
 async def collect(run: Run, cluster_id: int, borrower: Address | None) -> None:
@@ -262,7 +258,7 @@ async def collect(run: Run, cluster_id: int, borrower: Address | None) -> None:
     await _send(run, await plan_collection(context, loan))
 
 
-@share_loan.sends("call", signer="the lender")
+@share_loan.idempotent("call", signer="the lender")
 @cluster_argument
 @_borrower_option
 async def call(run: Run, cluster_id: int, borrower: Address) -> None:
@@ -273,7 +269,7 @@ async def call(run: Run, cluster_id: int, borrower: Address) -> None:
     await _send(run, await plan_call(context, loan))
 
 
-@share_loan.sends("cancel-call", signer="the lender")
+@share_loan.idempotent("cancel-call", signer="the lender")
 @cluster_argument
 @_borrower_option
 async def cancel_call(run: Run, cluster_id: int, borrower: Address) -> None:
@@ -284,11 +280,10 @@ async def cancel_call(run: Run, cluster_id: int, borrower: Address) -> None:
     await _send(run, await plan_call_withdrawal(context, loan))
 
 
-@share_loan.sends("forgive", signer="the lender")
+@share_loan.spends("forgive", signer="the lender")
 @cluster_argument
 @_borrower_option
 @click.option("--dollars", type=SixDecimals(), help="The amount. Default: all.")
-@again_option
 async def forgive(
     run: Run, cluster_id: int, borrower: Address, dollars: int | None, again: bool
 ) -> None:
@@ -299,7 +294,7 @@ async def forgive(
     await _send(run, await plan_forgiveness(context, loan, dollars), again)
 
 
-@share_loan.sends("assign", signer="the lender")
+@share_loan.idempotent("assign", signer="the lender")
 @cluster_argument
 @_borrower_option
 @click.option("--to", type=Wallet(), required=True, help="The new lender.")
@@ -311,7 +306,7 @@ async def assign(run: Run, cluster_id: int, borrower: Address, to: Address) -> N
     await _send(run, await plan_assignment(context, loan, to))
 
 
-@share_loan.sends("lower-price", signer="anybody")
+@share_loan.idempotent("lower-price", signer="anybody")
 @cluster_argument
 @_borrower_option
 async def lower_price(run: Run, cluster_id: int, borrower: Address) -> None:
@@ -322,11 +317,10 @@ async def lower_price(run: Run, cluster_id: int, borrower: Address) -> None:
     await _send(run, await plan_lowering(context, loan))
 
 
-@share_loan.sends("buy", signer="the buyer")
+@share_loan.spends("buy", signer="the buyer")
 @cluster_argument
 @_borrower_option
 @click.option("--shares", type=SHARES, required=True, help="Number of shares.")
-@again_option
 async def buy(run: Run, cluster_id: int, borrower: Address, shares: int, again: bool) -> None:
     """Buy a loan's collateral at its current price."""
     from rackstream.invest.share_loans.plans.buyer_plans import plan_purchase
@@ -335,7 +329,7 @@ async def buy(run: Run, cluster_id: int, borrower: Address, shares: int, again: 
     await _send(run, await plan_purchase(context, loan, shares), again)
 
 
-@share_loan.sends("pay-lender", signer="anybody")
+@share_loan.idempotent("pay-lender", signer="anybody")
 @click.argument("lender", type=Wallet())
 async def pay_lender(run: Run, lender: Address) -> None:
     """Pay a lender the repayments that were held back because their transfer failed."""

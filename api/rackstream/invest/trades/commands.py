@@ -16,7 +16,6 @@ from rackstream.kit.cli.options import (
     InputFile,
     SixDecimals,
     Wallet,
-    again_option,
     cluster_argument,
     option_group,
 )
@@ -122,11 +121,10 @@ _offer_options = option_group(
     ),
     click.option("--min-shares", type=SHARES, help="The smallest trade that you accept."),
     click.option("--taker", type=Wallet(), help="The only account that may take it."),
-    again_option,
 )
 
 
-@trade.sends("sell", signer="the seller")
+@trade.offers("sell", signer="the seller")
 @_offer_options
 async def sell(run: Run, **terms: Unpack[TradeTerms]) -> None:
     """Sell shares now, to the best offers. With --price, post an offer of your own.
@@ -136,7 +134,7 @@ async def sell(run: Run, **terms: Unpack[TradeTerms]) -> None:
     await _trade(run, is_sale=True, **terms)
 
 
-@trade.sends("buy", signer="the buyer")
+@trade.offers("buy", signer="the buyer")
 @_offer_options
 async def buy(run: Run, **terms: Unpack[TradeTerms]) -> None:
     """Buy shares now, from the best offers. With --price, post an offer of your own.
@@ -146,7 +144,7 @@ async def buy(run: Run, **terms: Unpack[TradeTerms]) -> None:
     await _trade(run, is_sale=False, **terms)
 
 
-@trade.sends("sell-list", signer="the seller")
+@trade.idempotent("sell-list", signer="the seller")
 @cluster_argument
 @click.argument("file", type=InputFile())
 @click.option("--price", type=SixDecimals(), required=True, help="Dollars per share.")
@@ -211,10 +209,9 @@ def _show_sale(
         run.say("Investors pay with `rackstream trade take OFFER`, or on the cluster’s page.")
 
 
-@trade.sends("take", signer="the seller or the buyer")
+@trade.spends("take", signer="the seller or the buyer")
 @click.argument("offer")
 @click.option("--shares", type=SHARES, help="Number of shares. Default: all that are left.")
-@again_option
 async def take(run: Run, offer: str, shares: int | None, again: bool) -> None:
     """Accept a specific offer to buy or sell shares.
 
@@ -223,7 +220,7 @@ async def take(run: Run, offer: str, shares: int | None, again: bool) -> None:
     await _send(run, await _planner(run).take(run.address, offer, shares), again)
 
 
-@trade.sends("cancel", signer="the offer's maker")
+@trade.idempotent("cancel", signer="the offer's maker")
 @click.argument("offer")
 async def cancel(run: Run, offer: str) -> None:
     """Withdraw what is left of your offer."""
@@ -243,7 +240,6 @@ async def _trade(
     taker: Address | None,
     again: bool,
 ) -> None:
-    from rackstream.chain.plan import unless_repeated
     from rackstream.invest.trades.messages import describe_outcome
     from rackstream.invest.trades.orders import Order, cost_of, units_of
     from rackstream.invest.trades.plans.planner import OfferDraft
@@ -270,13 +266,7 @@ async def _trade(
             f" post your own offer: add {option('price')}"
         )
     order = Order(cluster_id, not is_sale, amount, is_in_dollars=dollars is not None)
-
-    async def replan() -> Plan:
-        fresh, _ = await _planner(run).order(run.address, order)
-        return fresh
-
     plan, takes = await _planner(run).order(run.address, order)
-    plan = unless_repeated(plan, replan)
     for event in (await run.send(plan, again=again)).events(run.platform.contract("ShareMarket")):
         run.say(describe_outcome([event], run.address))
     run.report(units=str(units_of(takes)), amountUsd6=cost_of(takes))

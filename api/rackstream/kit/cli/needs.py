@@ -7,6 +7,9 @@ Check = Literal["code", "sources", "presence", "none"]
 """How thoroughly the deployment record is compared with the chain before a command runs.
 "presence" is for a record that was verified before: it only finds a local chain that was reset."""
 
+Effect = Literal["spends", "offers", "idempotent"]
+"""What a second run of a sending command would do: spend again, post a second offer, or no harm."""
+
 
 @dataclass(frozen=True)
 class Needs:
@@ -19,6 +22,7 @@ class Needs:
     deploys: bool = False
     check: Check = "code"
     batches: bool = False
+    effect: Effect | None = None
 
     @property
     def writes_new_record(self) -> bool:

@@ -14,7 +14,6 @@ from rackstream.kit.cli.options import (
     InputFile,
     SixDecimals,
     Wallet,
-    again_option,
     cluster_argument,
     epoch_option,
 )
@@ -57,7 +56,7 @@ async def view_operator(run: Run, operator: Address | None) -> None:
     run.show(entry, messages.describe_operator(entry))
 
 
-@reporter.sends("register", signer="the operator")
+@reporter.idempotent("register", signer="the operator")
 @click.option("--key", type=Wallet(), required=True, help="Address of the reporter key.")
 @click.option(
     "--possession",
@@ -141,9 +140,8 @@ async def fee_statement(run: Run, month: datetime, rate: int, block: int | None)
 bonds = reporter.noun("bond", "Add to an operator's bond, or get it back.")
 
 
-@bonds.sends("add", signer="the operator")
+@bonds.spends("add", signer="the operator")
 @click.argument("usd6", metavar="DOLLARS", type=SixDecimals())
-@again_option
 async def add_bond(run: Run, usd6: int, again: bool) -> None:
     """Add money to your reporter's bond."""
     from rackstream.oracle.reporters.plans import reporters
@@ -152,7 +150,7 @@ async def add_bond(run: Run, usd6: int, again: bool) -> None:
     await view_operator.call(run)
 
 
-@bonds.sends("leave", signer="the operator")
+@bonds.idempotent("leave", signer="the operator")
 async def leave(run: Run) -> None:
     """Request your bond back. For 14 more days, penalties can still be taken from it."""
     from rackstream.oracle.reporters.plans import reporters
@@ -161,7 +159,7 @@ async def leave(run: Run) -> None:
     await view_operator.call(run)
 
 
-@bonds.sends("withdraw", signer="the operator")
+@bonds.idempotent("withdraw", signer="the operator")
 async def withdraw_bond(run: Run) -> None:
     """Withdraw your bond, 14 days after `reporter bond leave`."""
     from rackstream.oracle.reporters.plans import reporters
@@ -176,7 +174,7 @@ async def withdraw_bond(run: Run) -> None:
 sets = reporter.noun("set", "Change the set of reporters.")
 
 
-@sets.sends("schedule", signer="the oracle admin")
+@sets.idempotent("schedule", signer="the oracle admin")
 @click.argument("operators", type=Wallet(), nargs=-1, required=True)
 async def schedule_set(run: Run, operators: tuple[Address, ...]) -> None:
     """Schedule the next set of reporters.
@@ -196,7 +194,7 @@ async def schedule_set(run: Run, operators: tuple[Address, ...]) -> None:
         )
 
 
-@sets.sends("activate", signer="anybody")
+@sets.idempotent("activate", signer="anybody")
 async def activate_set(run: Run) -> None:
     """Activate the scheduled set of reporters, and any new reporter keys that are due."""
     from rackstream.oracle.reporters.plans import reporters
@@ -205,7 +203,7 @@ async def activate_set(run: Run) -> None:
     await list_reporters.call(run)
 
 
-@sets.sends("cancel", signer="the oracle admin")
+@sets.idempotent("cancel", signer="the oracle admin")
 async def cancel_set(run: Run) -> None:
     """Cancel the scheduled set of reporters."""
     from rackstream.oracle.reporters.plans import reporters
@@ -235,7 +233,7 @@ async def view_case(run: Run, cluster_id: int, epoch: int) -> None:
     run.show(case, *messages.describe_case(case), *messages.describe_rewards(case))
 
 
-@dispute.sends("open", signer="anybody; it earns the reward")
+@dispute.idempotent("open", signer="anybody; it earns the reward")
 @cluster_argument
 @epoch_option
 @click.option(
@@ -290,7 +288,7 @@ def check_proof_options(refute: str | None, url: str | None, gpu: str | None) ->
         )
 
 
-@dispute.sends("rule", signer="the arbiter")
+@dispute.idempotent("rule", signer="the arbiter")
 @cluster_argument
 @epoch_option
 @click.option("--stand", is_flag=True, help="The posted metrics are correct.")
@@ -323,7 +321,7 @@ async def rule(
     await view_case.call(run, cluster_id=cluster_id, epoch=epoch)
 
 
-@dispute.sends("expire", signer="anybody")
+@dispute.idempotent("expire", signer="anybody")
 @cluster_argument
 @epoch_option
 async def expire(run: Run, cluster_id: int, epoch: int) -> None:
@@ -334,7 +332,7 @@ async def expire(run: Run, cluster_id: int, epoch: int) -> None:
     await view_case.call(run, cluster_id=cluster_id, epoch=epoch)
 
 
-@dispute.sends("penalise", signer="anybody")
+@dispute.idempotent("penalise", signer="anybody")
 @cluster_argument
 @epoch_option
 async def penalise(run: Run, cluster_id: int, epoch: int) -> None:
@@ -347,7 +345,7 @@ async def penalise(run: Run, cluster_id: int, epoch: int) -> None:
     await view_case.call(run, cluster_id=cluster_id, epoch=epoch)
 
 
-@dispute.sends("prove-equivocation", signer="anybody; it earns the reward")
+@dispute.idempotent("prove-equivocation", signer="anybody; it earns the reward")
 @click.argument("evidence", metavar="FILE", type=InputFile())
 async def prove_equivocation(run: Run, evidence: Path) -> None:
     """Prove that a reporter signed two different reports in the same round.
@@ -369,7 +367,7 @@ async def prove_equivocation(run: Run, evidence: Path) -> None:
     )
 
 
-@dispute.sends("pay-rewards", signer="anybody")
+@dispute.idempotent("pay-rewards", signer="anybody")
 @click.argument("wallet", type=Wallet(), required=False)
 async def pay_rewards(run: Run, wallet: Address | None) -> None:
     """Pay out the rewards and returned bonds of a wallet, by default your own."""
@@ -381,7 +379,7 @@ async def pay_rewards(run: Run, wallet: Address | None) -> None:
     run.say(f"{price(usd6)} paid to {wallet}", amountUsd6=usd6)
 
 
-@dispute.sends("set-window", signer="the oracle admin")
+@dispute.idempotent("set-window", signer="the oracle admin")
 @click.argument("seconds", type=WINDOW)
 @allow_stale_option
 async def set_window(run: Run, seconds: int, allow_stale: bool) -> None:

@@ -155,7 +155,7 @@ def check_file(path: Path, changes: tuple[str, ...]) -> None:
         click.echo(f"warning: {warning}", err=True)
 
 
-@cluster.sends("register", signer="the registrar", deploys=True, check="sources")
+@cluster.idempotent("register", signer="the registrar", deploys=True, check="sources")
 @click.option("--file", "path", type=InputFile(), help="The cluster file, in TOML or JSON.")
 @set_option
 @click.option("--issuer", type=Wallet(), help="Default: the file's issuer, or else the registrar.")
@@ -215,7 +215,7 @@ async def register(
         run.say(f"{host_of(reporter)} has the GPU manifest and passes it on")
 
 
-@cluster.sends("appoint", signer="the issuer; for a trustee, the registrar")
+@cluster.idempotent("appoint", signer="the issuer; for a trustee, the registrar")
 @cluster_argument
 @click.option(
     "--power",
@@ -241,7 +241,7 @@ async def appoint(run: Run, cluster_id: int, power: str, who: Address) -> None:
         run.say(f"{who} is now {roles.name_of(roles.over(number, cluster_id))}")
 
 
-@cluster.sends("dismiss-operator", signer="the cluster's issuer")
+@cluster.idempotent("dismiss-operator", signer="the cluster's issuer")
 @cluster_argument
 @click.option("--who", type=Wallet(), required=True, help="The operator's account.")
 async def dismiss_operator(run: Run, cluster_id: int, who: Address) -> None:
@@ -252,7 +252,7 @@ async def dismiss_operator(run: Run, cluster_id: int, who: Address) -> None:
         run.say(f"{who} is no longer the operator of cluster {cluster_id}")
 
 
-@cluster.sends("go-live", signer=ISSUER_OR_TRUSTEE)
+@cluster.idempotent("go-live", signer=ISSUER_OR_TRUSTEE)
 @cluster_argument
 @click.option(
     "--certificate",
@@ -311,7 +311,7 @@ async def go_live(
         run.say(warning)
 
 
-@cluster.sends("suspend", signer="the registrar")
+@cluster.idempotent("suspend", signer="the registrar")
 @cluster_argument
 async def suspend(run: Run, cluster_id: int) -> None:
     """Stop a cluster from selling inference, and from starting new leases and loans.
@@ -324,7 +324,7 @@ async def suspend(run: Run, cluster_id: int) -> None:
         run.say(f"cluster {cluster_id} is now suspended")
 
 
-@cluster.sends("resume", signer="the registrar")
+@cluster.idempotent("resume", signer="the registrar")
 @cluster_argument
 async def resume(run: Run, cluster_id: int) -> None:
     """End a cluster's suspension."""
@@ -334,7 +334,7 @@ async def resume(run: Run, cluster_id: int) -> None:
         run.say(f"cluster {cluster_id} is live again")
 
 
-@cluster.sends("retire", signer="the cluster's issuer")
+@cluster.idempotent("retire", signer="the cluster's issuer")
 @cluster_argument
 async def retire(run: Run, cluster_id: int) -> None:
     """Retire a cluster permanently.
@@ -361,7 +361,7 @@ async def view_spec(run: Run, cluster_id: int) -> None:
     run.show(schemas.scheduled_change(cluster_id, change), *lines)
 
 
-@spec.sends("cancel", signer=ISSUER_OR_TRUSTEE)
+@spec.idempotent("cancel", signer=ISSUER_OR_TRUSTEE)
 @cluster_argument
 async def cancel_spec(run: Run, cluster_id: int) -> None:
     """Cancel the scheduled change of a cluster's specification."""
@@ -374,7 +374,7 @@ async def cancel_spec(run: Run, cluster_id: int) -> None:
         run.say("Go on with the GPU manifest from before the change")
 
 
-@spec.sends("apply", signer="anybody")
+@spec.idempotent("apply", signer="anybody")
 @cluster_argument
 async def apply_spec(run: Run, cluster_id: int) -> None:
     """Apply a new specification's reserve terms, after booking the costs under the previous one."""
@@ -393,7 +393,7 @@ async def apply_spec(run: Run, cluster_id: int) -> None:
 related_party = cluster.noun("related-party", "Declare customers related to issuer or operator.")
 
 
-@related_party.sends("add", signer="the issuer, the registrar or the customer")
+@related_party.idempotent("add", signer="the issuer, the registrar or the customer")
 @cluster_argument
 @wallet_option
 @since_option
@@ -416,7 +416,7 @@ async def add_related_party(
     run.say(f"{wallet} is related to cluster {cluster_id} from epoch {epoch} on", fromEpoch=epoch)
 
 
-@related_party.sends("end", signer="the registrar")
+@related_party.idempotent("end", signer="the registrar")
 @cluster_argument
 @wallet_option
 @document_option

@@ -35,7 +35,7 @@ async def services(run: Run) -> None:
     run.show([one.to_json() for one in found], "\n".join(lines) or nothing)
 
 
-@platform.sends("announce", signer="the cluster's operator, or a KYC provider")
+@platform.idempotent("announce", signer="the cluster's operator, or a KYC provider")
 @click.argument("url")
 @click.option(
     "--cluster",
@@ -60,7 +60,7 @@ async def announce(run: Run, url: str, cluster_id: int | None) -> None:
     run.say(f"{url} is published.")
 
 
-@platform.sends("add-prepayments", signer="any account; it gets no power", deploys=True)
+@platform.idempotent("add-prepayments", signer="any account; it gets no power", deploys=True)
 async def add_prepayments(run: Run) -> None:
     """Add the contract for prepaid revenue to a platform from before contract release 0.8.0.
 
@@ -77,7 +77,7 @@ async def add_prepayments(run: Run) -> None:
     run.report(address=run.platform.deployment.address_of(PREPAYMENTS))
 
 
-@platform.sends("pause", signer="the guardian")
+@platform.idempotent("pause", signer="the guardian")
 @click.option(
     "--hours", type=click.IntRange(1, 168), required=True, help="How long to pause: at most 168."
 )
@@ -89,7 +89,7 @@ async def pause(run: Run, hours: int) -> None:
     await say_pauses(run)
 
 
-@platform.sends("resume", signer="the guardian")
+@platform.idempotent("resume", signer="the guardian")
 async def resume(run: Run) -> None:
     """End a pause early."""
     from rackstream.own.platform import plans
@@ -110,7 +110,7 @@ async def say_pauses(run: Run) -> None:
         )
 
 
-@dev.sends("mint", signer="the deployer, who owns the test token")
+@dev.idempotent("mint", signer="the deployer, who owns the test token")
 @click.option("--to", "wallet", type=Wallet(), required=True, help="Wallet that receives them.")
 @click.option("--dollars", "usd6", type=SixDecimals(), required=True, help="The amount.")
 async def mint(run: Run, wallet: Address, usd6: int) -> None:
@@ -121,7 +121,7 @@ async def mint(run: Run, wallet: Address, usd6: int) -> None:
     run.say(f"{price(usd6)} minted to {wallet}", amountUsd6=usd6)
 
 
-@dev.sends("minter", signer="the deployer, who owns the test token")
+@dev.idempotent("minter", signer="the deployer, who owns the test token")
 @click.argument("wallet", type=Wallet())
 @click.option(
     "--dollars",

@@ -83,7 +83,9 @@ def deploy_options[Function: Callable[..., Any]](function: Function) -> Function
     return option_group(*_OPTIONS)(function)
 
 
-@platform.sends("deploy", signer="the deployer, which needs no role", deploys=True, check="none")
+@platform.idempotent(
+    "deploy", signer="the deployer, which needs no role", deploys=True, check="none"
+)
 @deploy_options
 async def deploy(
     run: Run,

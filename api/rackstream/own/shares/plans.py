@@ -10,9 +10,10 @@ from typing import Any, Final, Literal
 from rackstream.base.countries import country_names
 from rackstream.chain import roles
 from rackstream.chain.contract_accounts import with_delegation
+from rackstream.chain.contracts import ClusterShare
 from rackstream.chain.plan import Plan, Step, rechecked, unrepeated
 from rackstream.chain.platform import Platform
-from rackstream.chain.sending.repeats import PastOrder, describe_repeat
+from rackstream.chain.sending.repeats import Logged, once
 from rackstream.chain.simulation import simulate
 from rackstream.chain.views import Attestation
 from rackstream.domain.errors import ContractReverted, NotFound, OutOfRange
@@ -236,31 +237,25 @@ async def pledge(
     return Plan(steps, terms, done_before=done_before)
 
 
-@unrepeated
 async def release(
     platform: Platform, taker: Address, cluster_id: int, owner: Address, amount: int | None = None
 ) -> Plan:
     """Plan to release shares that `owner` pledged to `taker`, by default all. Raises NotFound."""
     share = await platform.share(cluster_id)
+    if amount is None:
+        return await _release(share, taker, owner, None)
+    same = {"owner": owner, "taker": taker, "amount": amount}
+    history = Logged(f"released {share_count(amount)} of {owner}", share, "Release", same)
+    return await once(platform, _release(share, taker, owner, amount), history)
+
+
+async def _release(share: ClusterShare, taker: Address, owner: Address, amount: int | None) -> Plan:
     held = (await share.encumbrance_of(owner, taker)).amount
     if held == 0:
         raise NotFound(f"{owner} has pledged no shares to {taker}", value=owner)
-    is_part = amount is not None
     amount = held if amount is None else min(amount, held)
     text = f"Release {shares(amount)} of the {share_count(held)} that {owner} pledged to you."
-    events = share.newest_first(
-        ["Release"], from_block=platform.block_of("ClusterRegistry"), first_indexed=owner
-    )
-    earlier = [
-        PastOrder(event.fields["amount"], event.log)
-        async for event in events
-        if event.fields["taker"] == taker
-    ]
-    done = f"released {share_count(amount)} of {owner}"
-    return Plan.of(
-        share.step("release", owner, amount, text=text),
-        done_before=await describe_repeat(platform, earlier, amount, done) if is_part else None,
-    )
+    return Plan.of(share.step("release", owner, amount, text=text))
 
 
 async def release_expired(

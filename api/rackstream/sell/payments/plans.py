@@ -7,9 +7,10 @@ from typing import Final
 
 from rackstream.base.files.config import check_keys
 from rackstream.chain.contracts import InferencePayments
-from rackstream.chain.plan import Plan, Step, Summary, unrepeated
-from rackstream.chain.platform import InsufficientFunds, Platform
-from rackstream.chain.sending.deposits import describe_same_deposit
+from rackstream.chain.plan import Plan, Step, Summary
+from rackstream.chain.platform import Platform
+from rackstream.chain.sending.deposits import same_deposit
+from rackstream.chain.sending.repeats import once
 from rackstream.domain.errors import Conflict, Malformed
 from rackstream.domain.formatting import duration, price, utc
 from rackstream.domain.payments.model_statement import ModelStatement
@@ -34,28 +35,23 @@ _FORWARDED_ERRORS: Final = {
 """For each function that forwards a stuck payment, its error once the payment is forwarded."""
 
 
-@unrepeated
 async def deposit(
     platform: Platform, sender: Address, usd6: int, payer: Address | None = None
 ) -> Plan:
     """Plan a deposit to the inference balance of `payer`, by default the sender."""
-    payments = platform.get(InferencePayments)
     payer = payer or sender
+    history = same_deposit(platform.get(InferencePayments), sender, payer, usd6)
+    return await once(platform, _deposit(platform, sender, usd6, payer), history)
+
+
+async def _deposit(platform: Platform, sender: Address, usd6: int, payer: Address) -> Plan:
+    payments = platform.get(InferencePayments)
     whose = "your balance" if payer == sender else f"the balance of {payer}"
     gift = f"The money then belongs to {payer}. You cannot take it back."
-    done_before = await describe_same_deposit(payments, sender, payer, usd6, await platform.now())
-    try:
-        approval = await platform.approval(sender, payments, usd6)
-    except InsufficientFunds as lack:
-        # Report an earlier deposit, so that a user who retries does not think it failed.
-        if done_before:
-            lack.reword(f"{lack.message}. {done_before}")
-        raise
     return Plan.of(
-        approval,
+        await platform.approval(sender, payments, usd6),
         payments.step("depositFor", payer, usd6, text=f"Deposit {price(usd6)} to {whose}."),
         terms=[await _withdrawal_rule(payments) if payer == sender else gift],
-        done_before=done_before,
     )
 
 
@@ -135,7 +131,7 @@ async def open_session(
     if missing_usd6 <= 0:
         return session
     later = [*(step.text for step in session.steps), *session.terms]
-    return replace(await deposit(platform, sender, missing_usd6), later=later, done_before=None)
+    return replace(await _deposit(platform, sender, missing_usd6, sender), later=later)
 
 
 async def revoke(platform: Platform, sender: Address, key: Address, gateway: Address) -> Plan:

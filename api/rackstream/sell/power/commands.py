@@ -91,7 +91,7 @@ async def bill(run: Run, /, cluster_id: int, **options: Any) -> None:
     await _show_bill(run, cluster_id, **options)
 
 
-@power.sends("pay", signer=OPERATOR)
+@power.idempotent("pay", signer=OPERATOR)
 @cluster_argument
 @_prices_option
 @start_option()
@@ -108,7 +108,7 @@ async def pay(run: Run, /, cluster_id: int, **options: Any) -> None:
         await _pay(run, cluster_id, REBATE, Payment(found.epochs, found.rebate_usd6))
 
 
-@power.sends("curtail", signer=OPERATOR)
+@power.idempotent("curtail", signer=OPERATOR)
 @cluster_argument
 @click.option(
     "--gpus", type=click.IntRange(0), required=True, help="Number of GPUs off; 0 withdraws."
@@ -128,7 +128,7 @@ async def curtail(run: Run, cluster_id: int, gpus: int, from_epoch: int, until_e
         run.say(f"Announced: {gpus:,} of the GPUs off {period_of(planned.epochs)}.", gpus=gpus)
 
 
-@power.sends("pass-on", signer=OPERATOR)
+@power.idempotent("pass-on", signer=OPERATOR)
 @cluster_argument
 @click.option("--dollars", "usd6", type=SixDecimals(), required=True, help="What the grid paid.")
 @start_option(required=True)

@@ -83,7 +83,7 @@ def test_share_loan__borrow_collect_repay__pays_everybody_once(marketplace):
     # The borrower repays $100, once.
     repay = "share-loan repay 1"
     marketplace.run(f"{repay} --dollars 100", borrower)
-    with pytest.raises(click.ClickException, match=r"\$100.00 were already repaid"):
+    with pytest.raises(click.ClickException, match=r"already repaid \$100.00"):
         marketplace.run(f"{repay} --dollars 100", borrower)
 
     # With another $100 to cover the interest, it repays the rest.
@@ -136,7 +136,7 @@ def test_share_loan__called_and_not_repaid__sells_what_the_debt_needs(marketplac
 
     # Two purchases of 150 shares cover the debt. The borrower gets the surplus and the other 300.
     marketplace.run(loan_command(marketplace, "buy --shares 150"), marketplace.newcomer)
-    with pytest.raises(click.ClickException, match="already bought 150 shares"):
+    with pytest.raises(click.ClickException, match="already bought shares of this loan"):
         marketplace.run(loan_command(marketplace, "buy --shares 150"), marketplace.newcomer)
     output = marketplace.run(
         loan_command(marketplace, "buy --shares 150 --again"), marketplace.newcomer
@@ -384,7 +384,7 @@ def test_share_loan__more_than_half_the_debt_twice__needs_again(marketplace, act
     lend_to_holder(marketplace)
     line = loan_command(marketplace, f"{action} --dollars 5000")
     marketplace.run(line, getattr(marketplace, account))
-    with pytest.raises(click.ClickException, match=r"\$5,000.00 were already"):
+    with pytest.raises(click.ClickException, match=r"already \w+ \$5,000.00"):
         marketplace.run(line, getattr(marketplace, account))
     assert loans_of(marketplace).debtUsd6(1, marketplace.holder) > 2_500 * USD
 
@@ -435,7 +435,7 @@ def test_repay__holder_was_revoked__ends_the_loan_and_the_shares_can_be_sent_on(
         marketplace.run(f"share-loan release 1 --to {marketplace.lender}", marketplace.holder)
     send = f"share-loan release 1 --to {marketplace.newcomer.address}"
     marketplace.run(f"{send} --shares 200", marketplace.holder)
-    with pytest.raises(click.ClickException, match="200 shares were already sent"):
+    with pytest.raises(click.ClickException, match="already sent 200 shares"):
         marketplace.run(f"{send} --shares 200", marketplace.holder)
     marketplace.run(send, marketplace.holder)
     assert marketplace.share.balanceOf(marketplace.newcomer) == 600 * SHARE

@@ -92,7 +92,7 @@ def test_offer__same_terms_again__is_refused(terminal, operator):
     offer_id = first.stdout.split()[-1]
     assert "costs 2.50 %" in first.stderr
 
-    assert f"{offer_id} has the same terms" in terminal.refused(line, operator)
+    assert f"already posted this as offer {offer_id}" in terminal.refused(line, operator)
 
 
 def test_offer__more_gpus_than_the_cluster_has__warns(terminal, operator):

@@ -58,16 +58,16 @@ def test_deposit__more_than_the_wallet_has_left__is_refused(collecting_gateway, 
     assert f"dev mint --to {customer} --dollars 1" in refusal
 
 
-def test_deposit__same_within_a_day__needs_again(collecting_gateway, terminal, customer, holder):
+def test_deposit__same_within_five_days__needs_again(collecting_gateway, terminal, customer, holder):
     """The command's argument is the amount in dollars."""
     terminal.ok("payment deposit 1 --yes", customer)
     terminal.ok("payment deposit 2 --yes", customer)
 
-    # Ten minutes short of a day, the same amount is refused.
-    chain.mine(timestamp=chain.blocks.head.timestamp + DAY - 600)
+    # Ten minutes short of five days, the same amount is refused.
+    chain.mine(timestamp=chain.blocks.head.timestamp + 5 * DAY - 600)
 
     refusal = terminal.refused("payment deposit 1 --yes", customer)
-    assert "You already deposited $1.00 at 2" in refusal
+    assert "You have already deposited $1.00" in refusal
     assert "Add --again" in refusal
     assert collecting_gateway.balance(customer) == 3 * USD
 
@@ -75,7 +75,7 @@ def test_deposit__same_within_a_day__needs_again(collecting_gateway, terminal, c
     terminal.ok(f"payment deposit 1 --for {holder} --yes", customer)
     terminal.ok("payment deposit 1 --again --yes", customer)
 
-    # After the full day, the $2 can be repeated without the flag.
+    # After five full days, the $2 can be repeated without the flag.
     chain.mine(timestamp=chain.blocks.head.timestamp + 600)
     terminal.ok("payment deposit 2 --yes", customer)
     assert collecting_gateway.balance(customer) == (3 + 1 + 2) * USD

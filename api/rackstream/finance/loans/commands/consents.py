@@ -170,7 +170,7 @@ async def listed_call(run: Run, cluster_id: int, call_id: str) -> VehicleCall:
     return VehicleCall(found.target, found.data)
 
 
-@consent.sends("request", signer=OFFICE)
+@consent.idempotent("request", signer=OFFICE)
 @cluster_argument
 @request_options
 async def request(run: Run, /, cluster_id: int, **changes: Any) -> None:
@@ -182,7 +182,7 @@ async def request(run: Run, /, cluster_id: int, **changes: Any) -> None:
     await send_consent(run, cluster_id, await requested_call(run, cluster_id, changes))
 
 
-@consent.sends("approve", signer=OFFICE)
+@consent.idempotent("approve", signer=OFFICE)
 @cluster_argument
 @_call_argument
 async def approve(run: Run, cluster_id: int, call_id: str) -> None:
@@ -190,7 +190,7 @@ async def approve(run: Run, cluster_id: int, call_id: str) -> None:
     await send_consent(run, cluster_id, await listed_call(run, cluster_id, call_id))
 
 
-@consent.sends("object", signer=OFFICE)
+@consent.idempotent("object", signer=OFFICE)
 @cluster_argument
 @_call_argument
 async def object_to(run: Run, cluster_id: int, call_id: str) -> None:
@@ -198,7 +198,7 @@ async def object_to(run: Run, cluster_id: int, call_id: str) -> None:
     await send_consent(run, cluster_id, await listed_call(run, cluster_id, call_id), agrees=False)
 
 
-@consent.sends("wind-up", signer=OFFICE)
+@consent.idempotent("wind-up", signer=OFFICE)
 @cluster_argument
 @click.option("--price", type=SixDecimals(), required=True, help="Dollars that the payer pays.")
 @click.option("--payer", type=Wallet(), required=True, help="The buyer, or the insurer.")
@@ -225,7 +225,7 @@ async def wind_up(
     await send_consent(run, cluster_id, call)
 
 
-@consent.sends("draw-reserve", signer=OFFICE)
+@consent.idempotent("draw-reserve", signer=OFFICE)
 @cluster_argument
 @click.option("--dollars", "amount", type=SixDecimals(), required=True, help="The amount.")
 @click.option("--payee", type=Wallet(), required=True, help="The payee, such as a GPU's seller.")
@@ -240,7 +240,7 @@ async def draw_reserve(
     await send_consent(run, cluster_id, call)
 
 
-@consent.sends("execute", signer="anybody; in a sale the buyer, who pays the price")
+@consent.idempotent("execute", signer="anybody; in a sale the buyer, who pays the price")
 @cluster_argument
 @_call_argument
 async def execute(run: Run, cluster_id: int, call_id: str) -> None:

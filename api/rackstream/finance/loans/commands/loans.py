@@ -80,7 +80,7 @@ async def view(run: Run, cluster_id: int) -> None:
     )
 
 
-@loan.sends("fund", signer="an admitted lender")
+@loan.spends("fund", signer="an admitted lender")
 @cluster_argument
 @loan_option
 @payment_options("lend")
@@ -135,7 +135,7 @@ async def fund(
     await run.send(await lending.repay_remainder(platform, run.address, cluster_id, facility))
 
 
-@loan.sends("claim", signer="anybody; the money goes to the lender or its payee")
+@loan.idempotent("claim", signer="anybody; the money goes to the lender or its payee")
 @cluster_argument
 @click.option("--owner", type=Wallet(), help="The lender. Default: the account that signs.")
 async def claim(run: Run, cluster_id: int, owner: Address | None) -> None:
@@ -198,7 +198,7 @@ _term_options = option_group(
 )
 
 
-@loan.sends("propose", signer="the sponsor or the trustee")
+@loan.idempotent("propose", signer="the sponsor or the trustee")
 @cluster_argument
 @loan_option
 @click.option("--principal", type=SixDecimals(), required=True, help="The maximum to borrow.")
@@ -239,7 +239,7 @@ async def propose(
     await send_consent(run, cluster_id, call)
 
 
-@loan.sends("refinance", signer="the sponsor or the trustee")
+@loan.idempotent("refinance", signer="the sponsor or the trustee")
 @cluster_argument
 @loan_option
 @click.option(
@@ -266,7 +266,7 @@ async def refinance(run: Run, /, cluster_id: int, rank: int | None, **terms: Any
     await send_consent(run, cluster_id, await refinancing(run.platform, cluster_id, rank, **terms))
 
 
-@loan.sends("repay", signer="the payer, usually the sponsor")
+@loan.spends("repay", signer="the payer, usually the sponsor")
 @cluster_argument
 @loan_option
 @payment_options("repay")
@@ -303,7 +303,7 @@ async def repay(
 cash_sweep = loan.noun("cash-sweep", "Start or stop using all income to repay a loan.")
 
 
-@cash_sweep.sends("start", signer="the cluster's trustee")
+@cash_sweep.idempotent("start", signer="the cluster's trustee")
 @cluster_argument
 @loan_option
 @document_option
@@ -315,7 +315,7 @@ async def start_sweep(run: Run, cluster_id: int, rank: int | None, document: byt
     run.say(f"the income of cluster {cluster_id} repays the loan", isSwept=True)
 
 
-@cash_sweep.sends("stop", signer="the cluster's trustee")
+@cash_sweep.idempotent("stop", signer="the cluster's trustee")
 @cluster_argument
 @loan_option
 @document_option

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from rackstream.own.clusters.spec_changes import Change
 
 
-@spec.sends("schedule", signer=ISSUER_OR_TRUSTEE)
+@spec.idempotent("schedule", signer=ISSUER_OR_TRUSTEE)
 @cluster_argument
 @manifest_option
 @replace_option

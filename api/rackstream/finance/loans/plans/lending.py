@@ -1,13 +1,13 @@
 """Plans deposits to a loan, repayments with a payer's own money, and lenders' claims."""
 
-from dataclasses import replace
+from functools import partial
 from typing import Final
 
 from rackstream.base.option_names import option
 from rackstream.chain.contracts import ZERO_ADDRESS
 from rackstream.chain.plan import NEXT_BLOCK, Plan, Summary
 from rackstream.chain.platform import Platform
-from rackstream.chain.sending.repeats import describe_repeat
+from rackstream.chain.sending.repeats import among, once
 from rackstream.chain.views import ClusterStatus
 from rackstream.domain.errors import Conflict
 from rackstream.domain.formatting import UNIT, cents, dollars, mid_sentence, price, utc
@@ -117,11 +117,10 @@ async def fund_once(
     platform: Platform, lender: Address, cluster_id: int, rank: int | None, usd6: int
 ) -> Plan:
     """Like `fund`, and the plan says if the lender has just lent the same amount."""
-    plan = await fund(platform, lender, cluster_id, rank, usd6)
     facility = await facility_of(await offered_vehicle_of(platform, cluster_id), rank)
-    earlier = await lent_by(platform, facility, lender)
-    repeat = await describe_repeat(platform, earlier, usd6, LENT.format(price(usd6)))
-    return replace(plan, done_before=repeat)
+    read_paid = partial(lent_by, platform, facility, lender)
+    history = among(platform, read_paid, usd6, LENT.format(price(usd6)))
+    return await once(platform, fund(platform, lender, cluster_id, rank, usd6), history)
 
 
 async def _require_whole_refinancing(old: Facility, usd6: int) -> None:

@@ -1,11 +1,12 @@
 """Plans borrowing against shares, repayments, and the release or sale of the collateral."""
 
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import Any, Final
 
 from rackstream.chain.contracts import ClusterShare
 from rackstream.chain.plan import NEXT_BLOCK, Plan, Summary
+from rackstream.chain.sending.repeats import once
 from rackstream.domain.errors import NotFound
 from rackstream.domain.formatting import UNIT, cents, dollars, price, shares, utc
 from rackstream.domain.types import EPOCH_SECONDS, UINT64_MAX, Address
@@ -14,7 +15,7 @@ from rackstream.invest.notices.reader import NoticeReader
 from rackstream.invest.share_loans import messages as words
 from rackstream.invest.share_loans.contract import RepaymentSource, ShareLoanId
 from rackstream.invest.share_loans.messages import ShareLoanRefused
-from rackstream.invest.share_loans.plans.context import ShareLoanContext, unrepeated
+from rackstream.invest.share_loans.plans.context import ShareLoanContext
 from rackstream.invest.share_loans.reader.book import PostedLoanOffer
 from rackstream.invest.share_loans.reader.positions import LoanPosition
 from rackstream.invest.trades.messages import describe_rule, estimate, share_count
@@ -43,7 +44,6 @@ class _Pledge:
     debt_usd6: int
 
 
-@unrepeated
 async def plan_borrowing(
     context: ShareLoanContext,
     offer_id: str,
@@ -62,17 +62,15 @@ async def plan_borrowing(
     )
     offer = find_offer(offer_id, context.book.offers.values(), ShareLoanRefused)
     loan = await context.loan_id(offer.terms.cluster_id, borrower)
-    earlier = context.book.loans.get(loan)
-    done_before = None
-    if earlier and earlier.is_open and earlier.offer.id == offer.id:
-        done_before = f"You have already borrowed {price(earlier.borrowed_usd6)} from this offer."
-    try:
-        plan = await _plan_borrowing(context, offer, loan, amount_usd6, units)
-    except ShareLoanRefused as refusal:
-        # Report an earlier loan, so that a user who retries does not think it failed.
-        text = f"{refusal.message} {done_before or ''}".strip()
-        raise type(refusal)(text, value=amount_usd6, limit=refusal.limit) from None
-    return replace(plan, done_before=done_before)
+
+    async def borrowed_before(_: int) -> str | None:
+        earlier = (await context.reopened()).book.loans.get(loan)
+        if earlier and earlier.is_open and earlier.offer.id == offer.id:
+            return f"You have already borrowed {price(earlier.borrowed_usd6)} from this offer."
+        return None
+
+    planning = _plan_borrowing(context, offer, loan, amount_usd6, units)
+    return await once(context.platform, planning, borrowed_before)
 
 
 async def quote_borrowing(
@@ -238,11 +236,21 @@ async def _shares_to_add(
     return int(given)
 
 
-@unrepeated
 async def plan_repayment(
     context: ShareLoanContext, loan: ShareLoanId, amount_usd6: int | None = None
 ) -> Plan:
     """Plan to repay `amount_usd6` of a loan, or all of it if that is None."""
+    planning = _plan_repayment(context, loan, amount_usd6)
+    if amount_usd6 is None:
+        return await planning
+    done = f"repaid {price(amount_usd6)} of this loan"
+    history = context.repayments(done, loan, RepaymentSource.PAYMENT, amount_usd6)
+    return await once(context.platform, planning, history)
+
+
+async def _plan_repayment(
+    context: ShareLoanContext, loan: ShareLoanId, amount_usd6: int | None
+) -> Plan:
     position = await context.position(loan)
     debt = position.debt_usd6
     stored = position.stored
@@ -261,18 +269,15 @@ async def plan_repayment(
         raise ShareLoanRefused(
             "You are the lender, and would pay yourself. To reduce the debt, forgive it instead."
         )
-    at = position.history.repaid_at(RepaymentSource.PAYMENT, amount_usd6, context.moment.time)
-    done_before = f"{price(amount_usd6 or 0)} were already repaid at {utc(at)}." if at else None
     await context.require_payable(context.account)
     if due > (held := await context.platform.stablecoin.balance_of(context.account)):
-        texts = [f"The repayment is {price(due)}, but you have only {price(held)}.", done_before]
+        texts = [f"The repayment is {price(due)}, but you have only {price(held)}."]
         if position.uncollected_usd6:
             texts.append(
                 f"Collecting the collateral’s income would repay"
                 f" {price(min(position.uncollected_usd6, debt))}."
             )
-        text = " ".join(filter(None, texts))
-        raise ShareLoanRefused(text, value=due, limit=held, lacks_dollars=True)
+        raise ShareLoanRefused(" ".join(texts), value=due, limit=held, lacks_dollars=True)
     approval = await context.dollar_approval(max_usd6, max_usd6 - due)
     warnings = words.warn_part_repayment(position, debt - due)
     facts = [("Debt afterwards", cents(debt - due))]
@@ -285,7 +290,6 @@ async def plan_repayment(
         max_usd6,
         approval=approval,
         terms=warnings,
-        done_before=done_before,
         summary=Summary("Repay", "the loan against shares of", due, facts, loan.cluster_id),
     )
 
@@ -305,7 +309,6 @@ async def plan_release(context: ShareLoanContext, loan: ShareLoanId) -> Plan:
     )
 
 
-@unrepeated
 async def plan_release_to(
     context: ShareLoanContext, loan: ShareLoanId, receiver: Address, units: int | None = None
 ) -> Plan:
@@ -313,25 +316,18 @@ async def plan_release_to(
     position = await context.position(loan)
     held = position.shares - position.frozen_shares
     units = held if units is None else units
-    require_ranges(ShareLoanRefused, ("number of shares", units, 1, max(held, 1), shares))
-    if rule := await context.why_not(loan.cluster_id, position.history.wallet, receiver, units):
-        raise ShareLoanRefused(describe_rule(rule, "loan wallet", "receiver"))
-    text = f"You send {share_count(units)} from your loan wallet to {receiver}, without payment."
-    same = (
-        f"{share_count(units)} were already sent there at {utc(timed.time)}."
-        for timed in position.history.latest_day(context.moment.time)
-        if (timed.event.fields.get("receiver"), timed.event.fields.get("shares"))
-        == (receiver, units)
-    )
-    return await context.plan(
-        text,
-        "releaseTo",
-        *loan,
-        receiver,
-        units,
-        done_before=next(same, None),
-        title="Give the shares away",
-    )
+
+    async def plan() -> Plan:
+        require_ranges(ShareLoanRefused, ("number of shares", units, 1, max(held, 1), shares))
+        if rule := await context.why_not(loan.cluster_id, position.history.wallet, receiver, units):
+            raise ShareLoanRefused(describe_rule(rule, "loan wallet", "receiver"))
+        text = f"You send {given}, without payment."
+        arguments = *loan, receiver, units
+        return await context.plan(text, "releaseTo", *arguments, title="Give the shares away")
+
+    given = f"{share_count(units)} from your loan wallet to {receiver}"
+    history = context.history(f"sent {given}", loan, "Released", receiver=receiver, shares=units)
+    return await once(context.platform, plan(), history)
 
 
 async def plan_price(

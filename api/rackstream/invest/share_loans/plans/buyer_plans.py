@@ -1,14 +1,15 @@
 """Plans purchases of a loan's collateral, and price cuts in its auction."""
 
 from rackstream.chain.plan import Plan, Summary
-from rackstream.domain.formatting import UNIT, price, shares, utc
-from rackstream.domain.types import UINT64_MAX, Address
+from rackstream.chain.sending.repeats import once
+from rackstream.domain.formatting import UNIT, price, shares
+from rackstream.domain.types import UINT64_MAX
 from rackstream.finance.offerings.delivery_risks import read_share_warnings
 from rackstream.invest.notices.reader import NoticeReader
 from rackstream.invest.share_loans import messages as words
 from rackstream.invest.share_loans.contract import ShareLoanId
 from rackstream.invest.share_loans.messages import ShareLoanRefused
-from rackstream.invest.share_loans.plans.context import ShareLoanContext, unrepeated
+from rackstream.invest.share_loans.plans.context import ShareLoanContext
 from rackstream.invest.share_loans.reader.positions import LoanPosition
 from rackstream.invest.trades.messages import describe_rule, share_count
 from rackstream.invest.trades.plans.checks import (
@@ -27,15 +28,18 @@ async def plan_lowering(context: ShareLoanContext, loan: ShareLoanId) -> Plan:
     return await context.plan(text, "lower", *loan, title="Lower the auction’s price")
 
 
-@unrepeated
 async def plan_purchase(context: ShareLoanContext, loan: ShareLoanId, units: int) -> Plan:
     """Plan to buy `units` of collateral at the current price, capped at the quantity for sale. If
     the purchase is refused, the error names the nearest allowed quantities."""
+    history = context.history("bought shares of this loan", loan, "Sold", buyer=context.account)
+    return await once(context.platform, _plan_purchase(context, loan, units), history)
+
+
+async def _plan_purchase(context: ShareLoanContext, loan: ShareLoanId, units: int) -> Plan:
     require_ranges(ShareLoanRefused, ("number of shares", units, 1, UINT64_MAX, shares))
     position = await context.position(loan)
-    done_before = _bought_before(position, context.account, context.moment.time)
     if reason := _not_for_sale(position):
-        raise ShareLoanRefused(f"{reason} {done_before or ''}".strip(), value=units)
+        raise ShareLoanRefused(reason, value=units)
     await context.require_payable(context.account)
     wallet = position.history.wallet
     max_price = _max_price(position)
@@ -61,7 +65,7 @@ async def plan_purchase(context: ShareLoanContext, loan: ShareLoanId, units: int
         bounds |= {position.shares_for_sale, held * UNIT // max_price}
         nearest = await nearest_passing(units, bounds, obstacle)
         others = " or ".join(map(share_count, nearest)) or "No other number of shares"
-        text = f"{reason} {others} would be accepted. {done_before or ''}".strip()
+        text = f"{reason} {others} would be accepted."
         lacks_dollars = isinstance(reason, Shortage)
         raise ShareLoanRefused(text, value=units, limit=nearest, lacks_dollars=lacks_dollars)
     total = _cost_up(max_units, max_price)
@@ -82,7 +86,6 @@ async def plan_purchase(context: ShareLoanContext, loan: ShareLoanId, units: int
         invests_in=[loan.cluster_id],
         party="holders",
         summary=Summary("Buy", "collateral of", total, [("Terms", text)], loan.cluster_id),
-        done_before=done_before,
     )
     platform = context.platform
     deal = Deal(
@@ -120,11 +123,3 @@ def _with_margin(value: int) -> int:
 
 def _cost_up(units: int, price_usd6: int) -> int:
     return -(-units * price_usd6 // UNIT)
-
-
-def _bought_before(position: LoanPosition, buyer: Address, now: int) -> str | None:
-    for entry in position.history.latest_day(now):
-        if entry.event.fields.get("buyer") == buyer:
-            bought = share_count(entry.event.fields["shares"])
-            return f"You already bought {bought} of this loan at {utc(entry.time)}."
-    return None

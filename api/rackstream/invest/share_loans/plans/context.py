@@ -1,19 +1,18 @@
 """Provides the chain state and helpers that are needed to plan loans against shares."""
 
-from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, replace
-from functools import wraps
-from typing import Any, Concatenate
+from typing import Any
 
-from rackstream.chain.contracts import ClusterShare
+from rackstream.chain.contracts import ClusterShare, DecodedEvent
 from rackstream.chain.explain import explain
-from rackstream.chain.plan import NEXT_BLOCK, OutOfDate, Plan, Step, unless_repeated
+from rackstream.chain.plan import NEXT_BLOCK, OutOfDate, Plan, Step
 from rackstream.chain.platform import Platform
+from rackstream.chain.sending.repeats import Logged
 from rackstream.domain.errors import ContractReverted, NotFound
 from rackstream.domain.formatting import price
 from rackstream.domain.types import Address, ClusterId
 from rackstream.invest.share_loans import messages as words
-from rackstream.invest.share_loans.contract import ShareLoanId, ShareLoans
+from rackstream.invest.share_loans.contract import RepaymentSource, ShareLoanId, ShareLoans
 from rackstream.invest.share_loans.messages import ShareLoanRefused
 from rackstream.invest.share_loans.reader.book import ShareLoanBook
 from rackstream.invest.share_loans.reader.positions import (
@@ -61,6 +60,10 @@ class ShareLoanContext:
             moment=moment,
             book=book,
         )
+
+    async def reopened(self) -> ShareLoanContext:
+        """A context is a snapshot. Take a new one."""
+        return await ShareLoanContext.open(self.platform, self.account, self.reader)
 
     async def share_of(self, cluster_id: int) -> ClusterShare:
         """Return a cluster's share token. Raises UnknownCluster."""
@@ -126,6 +129,23 @@ class ShareLoanContext:
         text += f", including {price(offered)} for your open offers." if offered else "."
         return coin.step("approve", spender, total, text=text)
 
+    def history(self, done: str, loan: ShareLoanId, event: str, **same: object) -> Logged:
+        """Search a loan's events for the same order."""
+        fields = {"clusterId": loan.cluster_id, "borrower": loan.borrower, **same}
+        return Logged(done, self.contract, event, fields)
+
+    def repayments(
+        self, done: str, loan: ShareLoanId, source: RepaymentSource, amount_usd6: int
+    ) -> Logged:
+        """Search a loan's repayments for one of this source and amount."""
+
+        async def has_amount(repaid: DecodedEvent) -> bool:
+            return amount_usd6 == int(
+                repaid.fields["interestUsd6"] + repaid.fields["principalUsd6"]
+            )
+
+        return replace(self.history(done, loan, "Repaid", source=source), is_same=has_amount)
+
     async def plan(
         self,
         text: str,
@@ -155,8 +175,7 @@ class ShareLoanContext:
     async def _require_no_new_offer(self) -> None:
         """Refuse an approval that was planned before the account's newest offer. It would overwrite
         the larger allowance that this offer needs."""
-        current = await ShareLoanContext.open(self.platform, self.account)
-        if current._offered_usd6() > self._offered_usd6():
+        if (await self.reopened())._offered_usd6() > self._offered_usd6():
             raise OutOfDate(
                 "you have posted another offer, and this transaction would leave too little money"
                 " approved for it"
@@ -178,21 +197,3 @@ class ShareLoanContext:
                 raise ShareLoanRefused(explain(refusal).sentence, value=self.account) from None
             return refusal
         return None
-
-
-def unrepeated[**Parameters](
-    planner: Callable[Concatenate[ShareLoanContext, Parameters], Awaitable[Plan]],
-) -> Callable[Concatenate[ShareLoanContext, Parameters], Awaitable[Plan]]:
-    """Like `chain.plan.unrepeated`. A context is a snapshot, so the second plan gets a new one."""
-
-    @wraps(planner)
-    async def plan_once(
-        context: ShareLoanContext, /, *values: Parameters.args, **named: Parameters.kwargs
-    ) -> Plan:
-        async def replan() -> Plan:
-            fresh = await ShareLoanContext.open(context.platform, context.account)
-            return await planner(fresh, *values, **named)
-
-        return unless_repeated(await planner(context, *values, **named), replan)
-
-    return plan_once

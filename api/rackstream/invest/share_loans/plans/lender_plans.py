@@ -4,6 +4,7 @@ from dataclasses import dataclass
 
 from rackstream.chain.contracts import ZERO_ADDRESS
 from rackstream.chain.plan import Plan, Summary
+from rackstream.chain.sending.repeats import once, same_offer
 from rackstream.domain.formatting import price, utc
 from rackstream.domain.terms import Risk, grave_risk, ordinary_risk
 from rackstream.domain.types import (
@@ -23,7 +24,7 @@ from rackstream.invest.share_loans.contract import (
     ShareLoanId,
 )
 from rackstream.invest.share_loans.messages import ShareLoanRefused
-from rackstream.invest.share_loans.plans.context import ShareLoanContext, unrepeated
+from rackstream.invest.share_loans.plans.context import ShareLoanContext
 from rackstream.invest.trades.messages import estimate
 from rackstream.invest.trades.plans.checks import find_offer, require_ranges
 from rackstream.invest.trades.plans.planner import DEFAULT_HOURS, MAX_HOURS
@@ -42,7 +43,6 @@ class LoanOfferDraft:
     taker: Address | None = None
 
 
-@unrepeated
 async def plan_offer(context: ShareLoanContext, draft: LoanOfferDraft) -> Plan:
     """Plan to post a loan offer. The lender must have the money now."""
     require_ranges(
@@ -77,15 +77,17 @@ async def plan_offer(context: ShareLoanContext, draft: LoanOfferDraft) -> Plan:
             limit=held,
             lacks_dollars=True,
         )
-    same = (
-        f"You have already posted this as offer {short_id(posted.id)}."
-        for posted in context.book.offers.values()
-        if not posted.is_withdrawn
-        and now < posted.terms.expires_at
-        and posted.terms._replace(expires_at=offer.expires_at, salt=offer.salt) == offer
-    )
+
+    async def posted_before(_: int) -> str | None:
+        posted = {
+            short_id(other.id): other.terms
+            for other in (await context.reopened()).book.offers.values()
+            if not other.is_withdrawn and now < other.terms.expires_at
+        }
+        return same_offer(offer, posted)
+
     cover_usd6 = await context.reader.values.cover_down(context.moment.head, offer.cluster_id)
-    return await context.plan(
+    planning = context.plan(
         words.describe_offer(offer),
         "post",
         offer,
@@ -94,7 +96,6 @@ async def plan_offer(context: ShareLoanContext, draft: LoanOfferDraft) -> Plan:
             *_warn_limit(offer, cover_usd6),
             *await read_share_warnings(context.platform, offer.cluster_id, is_offer=True),
         ],
-        done_before=next(same, None),
         invests_in=[offer.cluster_id],
         party="holders",
         summary=Summary(
@@ -108,6 +109,7 @@ async def plan_offer(context: ShareLoanContext, draft: LoanOfferDraft) -> Plan:
             offer.cluster_id,
         ),
     )
+    return await once(context.platform, planning, posted_before)
 
 
 def _warn_limit(offer: LoanOffer, cover_usd6: int | None) -> list[Risk]:
@@ -156,7 +158,6 @@ async def plan_call_withdrawal(context: ShareLoanContext, loan: ShareLoanId) -> 
     return await context.plan(text, "withdrawCall", *loan, title="Withdraw the call")
 
 
-@unrepeated
 async def plan_forgiveness(
     context: ShareLoanContext, loan: ShareLoanId, amount_usd6: int | None = None
 ) -> Plan:
@@ -167,13 +168,12 @@ async def plan_forgiveness(
     debt = position.debt_usd6
     amount = price(min(max_usd6, debt))
     text = f"You forgive {amount} of the {price(debt)} that are owed to you."
-    at = position.history.repaid_at(RepaymentSource.FORGIVENESS, amount_usd6, context.moment.time)
-    done_before = f"{price(max_usd6)} were already forgiven at {utc(at)}." if at else None
     # Allow for interest, but not for a larger loan that the borrower takes meanwhile.
     limit_usd6 = min(max_usd6, debt + debt // 100 + 1)
-    return await context.plan(
-        text, "forgive", *loan, limit_usd6, done_before=done_before, title=f"Forgive {amount}"
-    )
+    planning = context.plan(text, "forgive", *loan, limit_usd6, title=f"Forgive {amount}")
+    done = f"forgiven {price(max_usd6)} of this loan"
+    history = context.repayments(done, loan, RepaymentSource.FORGIVENESS, max_usd6)
+    return await once(context.platform, planning, history)
 
 
 async def plan_assignment(context: ShareLoanContext, loan: ShareLoanId, lender: Address) -> Plan:

@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from rackstream.chain.contracts import DecodedEvent
 from rackstream.chain.followed_events import Groups
-from rackstream.domain.types import DAY_SECONDS, Address, ClusterId
+from rackstream.domain.types import Address, ClusterId
 from rackstream.invest.share_loans.contract import LoanOffer, RepaymentSource, ShareLoanId
 from rackstream.own.shares.recoveries import Recoveries
 
@@ -92,22 +92,6 @@ class LoanHistory:
         return {
             event.fields["lender"] for event in events if event.name in ("Borrowed", "Assigned")
         }
-
-    def latest_day(self, now: int) -> Iterator[LoanEntry]:
-        """Yield the current loan's events of the last 24 hours, newest first."""
-        for entry in reversed(self.entries):
-            if now - entry.time > DAY_SECONDS or entry.event.name == "Borrowed":
-                return
-            yield entry
-
-    def repaid_at(self, source: RepaymentSource, amount_usd6: int | None, now: int) -> int | None:
-        """Find a repayment of this amount and source in the last 24 hours, and return its time."""
-        for entry in self.latest_day(now):
-            fields = entry.event.fields
-            is_same = fields.get("source") == source
-            if is_same and fields["interestUsd6"] + fields["principalUsd6"] == amount_usd6:
-                return entry.time
-        return None
 
     def record(self, entry: LoanEntry) -> None:
         self.entries.append(entry)

@@ -2,6 +2,7 @@
 
 from collections.abc import AsyncIterator, Mapping, Sequence
 from dataclasses import astuple, dataclass, replace
+from functools import partial
 from typing import Final
 
 from rackstream.chain.contracts import (
@@ -11,6 +12,7 @@ from rackstream.chain.contracts import (
 from rackstream.chain.explain import explain
 from rackstream.chain.plan import NEXT_BLOCK, Plan, Step, unrepeated
 from rackstream.chain.platform import Platform
+from rackstream.chain.sending.repeats import MARKET_SECONDS, once, same_offer
 from rackstream.chain.views import ClusterStatus
 from rackstream.domain.errors import ContractReverted, NotFound
 from rackstream.domain.formatting import cents, price, shares, utc
@@ -47,9 +49,6 @@ from rackstream.own.shares.reader import transfer_refusal
 
 DEFAULT_HOURS: Final = 24
 MAX_HOURS: Final = 720
-
-REPEAT_SECONDS: Final = EPOCH_SECONDS
-"""If a similar trade is more recent than this, an order may be a retry of that trade."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -121,14 +120,13 @@ class TradePlanner:
             )
         action = self.market.step("post", astuple(offer), text=words.describe_offer(offer))
         await self._simulate(action, maker)
-        same = (
-            f"You have already posted this as offer {short_id(posted_offer.id)}."
-            for posted_offer in await self._posted()
-            if not posted_offer.is_withdrawn
-            and posted_offer.id.hex() != replaces
-            and now < posted_offer.terms.expires_at
-            and replace(posted_offer.terms, expires_at=offer.expires_at, salt=offer.salt) == offer
-        )
+        posted = {
+            short_id(other.id): other.terms
+            for other in await self._posted()
+            if not other.is_withdrawn
+            and other.id.hex() != replaces
+            and now < other.terms.expires_at
+        }
         approval = await self._allowances.for_trade(maker, offer, offer.shares, share, now)
         warnings = [
             *words.warn_maker(offer, await self._quotes(offer.cluster_id, now)),
@@ -140,7 +138,7 @@ class TradePlanner:
             approval,
             action,
             terms=warnings,
-            done_before=next(same, None),
+            done_before=same_offer(offer, posted),
             invests_in=[offer.cluster_id],
             party=None if offer.is_sale else "holders",
             summary=words.summarise_offer(offer),
@@ -148,24 +146,19 @@ class TradePlanner:
         )
         return await self._with_checks(plan, Deal.at(offer, maker, offer.shares), replaces)
 
-    @unrepeated
     async def take(self, taker: Address, offer_id: str, units: int | None) -> Plan:
         """Plan to take `units` of an offer. None takes all that is left of the offer."""
         offer = await self._find(offer_id)
+        history = partial(self._taken_before, offer, taker)
+        return await once(self._platform, self._take(taker, offer, units), history)
+
+    async def _take(self, taker: Address, offer: PostedShareOffer, units: int | None) -> Plan:
         now = await self._platform.now()
         terms = offer.terms
         units = offer.left if units is None else units
         share = await self._traded_share(terms.cluster_id)
         funds = await self._offers.makers_funds(terms, NEXT_BLOCK)
-        done_before = await self._taken_before(offer, taker)
-        check = TradeCheck(self._platform, share, offer, taker, funds)
-        try:
-            await check.require_possible(units, now)
-        except TradeRefused as refusal:
-            # Report an earlier trade, so that a user who retries does not think it failed.
-            if done_before:
-                refusal.reword(f"{refusal.message} {done_before}")
-            raise
+        await TradeCheck(self._platform, share, offer, taker, funds).require_possible(units, now)
         action = self.market.step(
             "take", astuple(terms), units, text=words.describe_take(terms, units)
         )
@@ -177,7 +170,6 @@ class TradePlanner:
             approval,
             action,
             terms=warnings,
-            done_before=done_before,
             invests_in=[terms.cluster_id],
             party="holders" if terms.is_sale else None,
             summary=words.summarise_trade(
@@ -192,6 +184,16 @@ class TradePlanner:
     ) -> tuple[Plan, list[Take]]:
         """Plan a market order against the best offers. Returns the plan and its trades. For
         `replaces`, see `post`."""
+        takes: list[Take] = []
+
+        async def plan() -> Plan:
+            planned, takes[:] = await self._order(taker, order, replaces)
+            return planned
+
+        history = partial(self._ordered_before, taker, order)
+        return await once(self._platform, plan(), history, MARKET_SECONDS), takes
+
+    async def _order(self, taker: Address, order: Order, replaces: str) -> tuple[Plan, list[Take]]:
         cluster_id = order.cluster_id
         in_words = price if order.is_in_dollars else share_count
         require_ranges(TradeRefused, ("amount", order.amount, 1, UINT64_MAX, in_words))
@@ -240,7 +242,6 @@ class TradePlanner:
         plan = Plan(
             steps,
             terms,
-            done_before=await self._ordered_before(book, taker, order, now),
             invests_in=[cluster_id],
             party="holders" if order.is_purchase else None,
             summary=words.summarise_trade(
@@ -312,14 +313,13 @@ class TradePlanner:
             plan, deal, self._platform, offers=self._offers, notices=self._notices
         )
 
-    async def _ordered_before(
-        self, book: TradeBook, taker: Address, order: Order, now: int
-    ) -> str | None:
+    async def _ordered_before(self, taker: Address, order: Order, since: int) -> str | None:
+        book = await self.book()
         recent = [
             trade
             for cluster_id, trade in await self._offers.trades_of(book, taker)
             if (cluster_id, trade.buyer == taker) == (order.cluster_id, order.is_purchase)
-            and now - trade.time < REPEAT_SECONDS
+            and trade.time > since
             and book.offers[trade.offer_id].terms.maker != taker
         ]
         if not recent:
@@ -367,7 +367,8 @@ class TradePlanner:
             return words.describe_rule(rule)
         return await money_obstacle(self._coin, maker)
 
-    async def _taken_before(self, offer: PostedShareOffer, taker: Address) -> str | None:
+    async def _taken_before(self, offer: PostedShareOffer, taker: Address, _: int) -> str | None:
+        """An earlier trade counts for as long as its offer lasts."""
         parties = offer.terms.seller_and_buyer(taker)
         newest = (await self._platform.client.block()).number
         taken = sum(

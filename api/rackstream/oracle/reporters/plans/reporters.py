@@ -2,8 +2,9 @@
 
 from collections.abc import Sequence
 
-from rackstream.chain.plan import Plan, unrepeated
+from rackstream.chain.plan import Plan
 from rackstream.chain.platform import Platform
+from rackstream.chain.sending.repeats import Logged, once
 from rackstream.domain.formatting import counted, duration, price
 from rackstream.domain.types import Address
 from rackstream.oracle.reporters.reader import read_operator, read_set
@@ -43,23 +44,23 @@ async def change_key(
     )
 
 
-@unrepeated
 async def add_bond(platform: Platform, operator: Address, usd6: int) -> Plan:
+    history = Logged(
+        f"added {price(usd6)} to your bond",
+        platform.contract("ReporterRegistry"),
+        "BondAdded",
+        {"operator": operator, "amountUsd6": usd6},
+        ended_by=["ReporterRegistered", "Penalised", "EquivocationProved"],
+    )
+    return await once(platform, _add_bond(platform, operator, usd6), history)
+
+
+async def _add_bond(platform: Platform, operator: Address, usd6: int) -> Plan:
     registry = platform.contract("ReporterRegistry")
-    done_before = None
-    async for event in registry.newest_first(
-        ["BondAdded", "ReporterRegistered", "Penalised", "EquivocationProved"],
-        from_block=platform.block_of("ReporterRegistry"),
-        first_indexed=operator,
-    ):
-        if event.name == "BondAdded" and event.fields["amountUsd6"] == usd6:
-            done_before = f"You have already added {price(usd6)} to your bond."
-        break
     return Plan.of(
         await platform.approval(operator, registry, usd6),
         registry.step("addBond", usd6, text=f"Add {price(usd6)} to your bond."),
         terms=await _bond_terms(platform),
-        done_before=done_before,
     )
 
 

@@ -130,7 +130,7 @@ async def apply(run: Run, test_dollars: bool, renew: bool) -> None:
             run.warn(f"You have no ETH for gas. {where_to_get_coins(run.platform.chain_id)}")
 
 
-@investor.sends("admit", signer="a KYC provider")
+@investor.idempotent("admit", signer="a KYC provider")
 @click.option("--wallet", type=Wallet(), help="The investor's wallet. Needs --country and --class.")
 @attestation_options(required=False)
 @click.option("--renew", is_flag=True, help="Attest again even if the wallet is admitted.")
@@ -300,7 +300,7 @@ async def _admit_list(
     await multicall.require_done(run, missing, sent)
 
 
-@investor.sends("revoke", signer="compliance")
+@investor.idempotent("revoke", signer="compliance")
 @click.option("--wallet", type=Wallet(), required=True, help="A wallet of the investor.")
 @click.option("--only-wallet", is_flag=True, help="Revoke this wallet, not the investor's others.")
 async def revoke(run: Run, wallet: Address, only_wallet: bool) -> None:

@@ -11,7 +11,6 @@ from rackstream.kit.cli.options import (
     SHARES,
     Reference,
     Wallet,
-    again_option,
     cluster_argument,
 )
 
@@ -50,13 +49,12 @@ async def view(run: Run, order_id: int) -> None:
     run.show(order, describe_order(order), describe_reference(order))
 
 
-@legal_order.sends("transfer", signer="the cluster's transfer agent")
+@legal_order.offers("transfer", signer="the cluster's transfer agent")
 @cluster_argument
 @click.option("--owner", type=Wallet(), required=True, help="Wallet with frozen shares.")
 @click.option("--to", type=Wallet(), required=True, help="Wallet that receives them.")
 @click.option("--shares", "amount", type=SHARES, required=True, help="Number of shares.")
 @_reference_option
-@again_option
 async def transfer(
     run: Run,
     cluster_id: int,
@@ -77,7 +75,7 @@ async def transfer(
     await _propose(run, await propose_transfer(run.platform, run.address, *arguments), again=again)
 
 
-@legal_order.sends("recover", signer="the cluster's transfer agent")
+@legal_order.idempotent("recover", signer="the cluster's transfer agent")
 @cluster_argument
 @click.option("--lost", type=Wallet(), required=True, help="Wallet whose key is lost.")
 @click.option(
@@ -98,14 +96,14 @@ async def recover(
     await _propose(run, await propose_recovery(run.platform, run.address, *arguments))
 
 
-@legal_order.sends("confirm", signer="the cluster's trustee")
+@legal_order.idempotent("confirm", signer="the cluster's trustee")
 @_order_argument
 async def confirm(run: Run, order_id: int) -> None:
     """Confirm a proposed order. The shares of a forced transfer then stay frozen for that order."""
     await _act(run, order_id, "confirm")
 
 
-@legal_order.sends("adopt", signer="the cluster's transfer agent")
+@legal_order.idempotent("adopt", signer="the cluster's transfer agent")
 @_order_argument
 async def adopt(run: Run, order_id: int) -> None:
     """Take over an order whose transfer agent has left office. Until then, it cannot be executed.
@@ -115,14 +113,14 @@ async def adopt(run: Run, order_id: int) -> None:
     await _act(run, order_id, "adopt")
 
 
-@legal_order.sends("cancel", signer="the cluster's trustee or transfer agent")
+@legal_order.idempotent("cancel", signer="the cluster's trustee or transfer agent")
 @_order_argument
 async def cancel(run: Run, order_id: int) -> None:
     """Cancel an order that is not executed yet."""
     await _act(run, order_id, "cancel")
 
 
-@legal_order.sends("execute", signer="anybody; for a recovery, the new wallet")
+@legal_order.idempotent("execute", signer="anybody; for a recovery, the new wallet")
 @_order_argument
 async def execute(run: Run, order_id: int) -> None:
     """Execute a confirmed order once its waiting period has ended."""

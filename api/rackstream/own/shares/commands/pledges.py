@@ -6,7 +6,7 @@ import click
 
 from rackstream.domain.formatting import share_count, shares
 from rackstream.kit.cli.nouns import Noun
-from rackstream.kit.cli.options import SHARES, UtcTime, Wallet, again_option, cluster_argument
+from rackstream.kit.cli.options import SHARES, UtcTime, Wallet, cluster_argument
 
 if TYPE_CHECKING:
     from rackstream.domain.types import Address
@@ -27,7 +27,7 @@ async def list_pledges(run: Run, owner: Address | None) -> None:
     run.show({"owner": owner, "pledges": pledges}, pledges_table(owner, pledges))
 
 
-@pledge.sends("create", signer="the owner of the shares")
+@pledge.spends("create", signer="the owner of the shares")
 @cluster_argument
 @click.option(
     "--taker",
@@ -41,7 +41,6 @@ async def list_pledges(run: Run, owner: Address | None) -> None:
 )
 @click.option("--assign", type=SHARES, help="Number of these shares whose income goes to --payee.")
 @click.option("--payee", type=Wallet(), help="The recipient of the assigned income.")
-@again_option
 async def create(
     run: Run,
     cluster_id: int,
@@ -70,14 +69,13 @@ async def create(
         run.say(f"the income of {shares(assign)} of them goes to {payee} until the pledge ends")
 
 
-@pledge.sends("release", signer="the taker; for --expired, anybody")
+@pledge.spends("release", signer="the taker; for --expired, anybody")
 @cluster_argument
 @click.option("--owner", type=Wallet(), required=True, help="Owner of the shares.")
 @click.option("--shares", "amount", type=SHARES, help="Number of shares. Default: all.")
 @click.option(
     "--expired", type=Wallet(), metavar="TAKER", help="Release an expired pledge to TAKER instead."
 )
-@again_option
 async def release(
     run: Run,
     cluster_id: int,
@@ -101,7 +99,7 @@ async def release(
     run.say(f"{share_count(released)} of {owner} released", released=released)
 
 
-@pledge.sends("allow-taker", signer="the platform's admin")
+@pledge.idempotent("allow-taker", signer="the platform's admin")
 @click.option("--taker", type=Wallet(), required=True, help="A contract, such as a lender's.")
 async def allow_taker(run: Run, taker: Address) -> None:
     """Let owners pledge shares to a contract. That contract can transfer the pledged shares."""

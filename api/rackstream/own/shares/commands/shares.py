@@ -34,7 +34,7 @@ share = Noun(
 _wallet_option = click.option("--wallet", type=Wallet(), required=True, help="The holder's wallet.")
 
 
-@share.sends("issue", signer="the cluster's issuer")
+@share.idempotent("issue", signer="the cluster's issuer")
 @cluster_argument
 @click.option("--to", "wallet", type=Wallet(), help="One investor's wallet; needs --shares.")
 @click.option("--shares", "amount", type=SHARES, help="The investor's total allocation.")
@@ -114,7 +114,7 @@ async def view_limits(run: Run, cluster_id: int) -> None:
     run.show(rules, *describe_rules(rules))
 
 
-@limits.sends("set", signer="the cluster's issuer")
+@limits.idempotent("set", signer="the cluster's issuer")
 @cluster_argument
 @click.option("--min-shares", type=SHARES, help="Minimum holding of an investor.")
 @click.option("--max-shares", type=SHARES, help="Maximum holding of an investor. 0: no limit.")
@@ -169,7 +169,7 @@ def limit_change(
     return LimitChange(min_shares, max_shares, max_holders, locked_until, exclude, admit)
 
 
-@limits.sends("apply", signer="anybody")
+@limits.idempotent("apply", signer="anybody")
 @cluster_argument
 async def apply_limits(run: Run, cluster_id: int) -> None:
     """Put scheduled holding limits in force, once their notice period has ended."""
@@ -179,7 +179,7 @@ async def apply_limits(run: Run, cluster_id: int) -> None:
     await view_limits.call(run, cluster_id=cluster_id)
 
 
-@limits.sends("cancel", signer="the cluster's issuer")
+@limits.idempotent("cancel", signer="the cluster's issuer")
 @cluster_argument
 async def cancel_limits(run: Run, cluster_id: int) -> None:
     """Cancel the scheduled limits."""
@@ -192,7 +192,7 @@ async def cancel_limits(run: Run, cluster_id: int) -> None:
 freeze = share.noun("freeze", "Freeze a wallet's shares by legal order.")
 
 
-@freeze.sends("create", signer="the cluster's transfer agent")
+@freeze.idempotent("create", signer="the cluster's transfer agent")
 @cluster_argument
 @_wallet_option
 @click.option("--shares", "amount", type=SHARES, help="Total number of frozen shares.")
@@ -220,7 +220,7 @@ async def create_freeze(
     )
 
 
-@freeze.sends("confirm", signer="the cluster's trustee")
+@freeze.idempotent("confirm", signer="the cluster's trustee")
 @cluster_argument
 @_wallet_option
 async def confirm_freeze(run: Run, cluster_id: int, wallet: Address) -> None:
@@ -231,7 +231,7 @@ async def confirm_freeze(run: Run, cluster_id: int, wallet: Address) -> None:
     run.say(f"the freeze of {wallet} is confirmed and lasts until it is lifted")
 
 
-@freeze.sends("lift", signer="the transfer agent; for a confirmed freeze, the trustee")
+@freeze.idempotent("lift", signer="the transfer agent; for a confirmed freeze, the trustee")
 @cluster_argument
 @_wallet_option
 @click.option(
@@ -245,7 +245,7 @@ async def lift_freeze(run: Run, cluster_id: int, wallet: Address, amount: int) -
     run.say(f"{wallet} now has {share_count(amount)} frozen", frozen=amount)
 
 
-@freeze.sends("waive", signer="the cluster's trustee")
+@freeze.idempotent("waive", signer="the cluster's trustee")
 @cluster_argument
 @_wallet_option
 async def waive_wait(run: Run, cluster_id: int, wallet: Address) -> None:
@@ -256,7 +256,7 @@ async def waive_wait(run: Run, cluster_id: int, wallet: Address) -> None:
     run.say(f"{wallet} can be frozen again")
 
 
-@freeze.sends("expire", signer="anybody")
+@freeze.idempotent("expire", signer="anybody")
 @cluster_argument
 @_wallet_option
 async def expire_freeze(run: Run, cluster_id: int, wallet: Address) -> None:

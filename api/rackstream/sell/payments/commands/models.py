@@ -74,7 +74,7 @@ async def view(run: Run, name: str, owner: Address | None) -> None:
     run.show({"model": found, "royalties": royalties}, *messages.describe_model(found, royalties))
 
 
-@model.sends("register", signer=_OWNER)
+@model.idempotent("register", signer=_OWNER)
 @click.argument("name")
 @royalty_option
 @pay_to_option
@@ -98,7 +98,7 @@ async def register(
     )
 
 
-@model.sends("set-royalty", signer=_OWNER)
+@model.idempotent("set-royalty", signer=_OWNER)
 @click.argument("name")
 @royalty_option
 @pay_to_option
@@ -116,7 +116,7 @@ async def set_royalty(run: Run, name: str, royalty: int | None, pay_to: Address 
     run.say(f"{messages.describe_royalty(changed)}; paid to {changed.pay_to}", model=changed)
 
 
-@model.sends("sign-statement", signer=_OWNER)
+@model.idempotent("sign-statement", signer=_OWNER)
 @click.argument("name")
 @click.argument("statement", metavar="FILE", type=InputFile())
 @fleet_option
@@ -142,7 +142,7 @@ async def sign_statement(run: Run, name: str, statement: Path, fleet: Path | Non
         click.echo(json.dumps(signed.to_json(), indent=2, ensure_ascii=False))
 
 
-@model.sends("payout", signer="anybody")
+@model.idempotent("payout", signer="anybody")
 @click.argument("name")
 @owner_option
 async def payout(run: Run, name: str, owner: Address | None) -> None:
@@ -155,7 +155,7 @@ async def payout(run: Run, name: str, owner: Address | None) -> None:
     run.say(f"{price(paid)} paid to {payee}", amountUsd6=paid, payTo=payee)
 
 
-@model.sends("quote", signer="the cluster's operator")
+@model.idempotent("quote", signer="the cluster's operator")
 @cluster_argument
 @click.option("--model", "name", required=True, help="The model's name for customers.")
 @click.option(

@@ -14,7 +14,6 @@ from rackstream.kit.cli.options import (
     SixDecimals,
     UtcTime,
     Wallet,
-    again_option,
     option_group,
 )
 
@@ -47,14 +46,13 @@ async def balance(run: Run, payer: Address | None) -> None:
     run.show(found, *messages.describe_balance(found))
 
 
-@payment.sends("deposit", signer="the account that pays")
+@payment.spends("deposit", signer="the account that pays")
 @_dollars_argument
 @payer_option
-@again_option
 async def deposit(run: Run, usd6: int, payer: Address | None, again: bool) -> None:
     """Add dollars to a balance for inference.
 
-    To deposit the same amount again within 24 hours, pass --again.
+    To deposit the same amount again within five days, pass --again.
     """
     from rackstream.sell.payments import plans
 
@@ -63,7 +61,7 @@ async def deposit(run: Run, usd6: int, payer: Address | None, again: bool) -> No
     run.say(f"{price(arrived)} deposited", amountUsd6=arrived)
 
 
-@payment.sends("request-withdrawal", signer="the customer")
+@payment.idempotent("request-withdrawal", signer="the customer")
 @_dollars_argument
 async def request_withdrawal(run: Run, usd6: int) -> None:
     """Ask to withdraw money. You can withdraw one to two days later. To cancel, ask for 0."""
@@ -78,7 +76,7 @@ async def request_withdrawal(run: Run, usd6: int) -> None:
         run.warn("Then run `rackstream payment withdraw` with this account, within a day.")
 
 
-@payment.sends("withdraw", signer="the customer")
+@payment.idempotent("withdraw", signer="the customer")
 async def withdraw(run: Run) -> None:
     """Complete a withdrawal that you requested between one and two days ago."""
     from rackstream.sell.payments import plans
@@ -87,7 +85,7 @@ async def withdraw(run: Run) -> None:
     run.say(f"{price(paid)} withdrawn", amountUsd6=paid)
 
 
-@payment.sends("release-lock", signer="anybody")
+@payment.idempotent("release-lock", signer="anybody")
 @payer_option
 async def release_lock(run: Run, payer: Address | None) -> None:
     """Unlock money that a gateway locked but did not collect in time. It returns to the balance."""
@@ -98,7 +96,7 @@ async def release_lock(run: Run, payer: Address | None) -> None:
         run.say(f"{price(released)} returned to the balance", amountUsd6=released)
 
 
-@payment.sends("session", signer="the customer")
+@payment.idempotent("session", signer="the customer")
 @_key_argument
 @_gateway_option
 @click.option("--limit", type=SixDecimals(), required=True, help="Dollars it can spend in total.")
@@ -111,7 +109,7 @@ async def session(run: Run, key: Address, gateway: Address, limit: int, until: i
     run.say(f"session key {key} authorised", key=key, limitUsd6=limit, expiresAt=until)
 
 
-@payment.sends("revoke-key", signer="the customer")
+@payment.idempotent("revoke-key", signer="the customer")
 @_key_argument
 @_gateway_option
 async def revoke_key(run: Run, key: Address, gateway: Address) -> None:
@@ -215,7 +213,7 @@ async def list_stuck(run: Run, /, **search: Any) -> None:
     run.show({"payments": listed}, *(map(describe_stuck, found) if found else [_NOTHING_STUCK]))
 
 
-@payment.sends("sweep", signer="anybody")
+@payment.idempotent("sweep", signer="anybody")
 @_optional_cluster
 @stuck_options
 async def sweep(run: Run, /, **search: Any) -> None:
