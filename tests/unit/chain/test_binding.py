@@ -1,4 +1,5 @@
-"""Two runs of one account at once act like two runs in turn."""
+"""Two runs of one account at once act like two runs in turn. `tests/e2e/guards` tries this with
+every verb that spends or offers."""
 
 import pytest
 from ape import chain
@@ -11,17 +12,8 @@ from tests.support.features.marketplace import open_marketplace
 
 VERBS = {
     "share issue": ("issuer", "2 --to {ben} --shares 100"),
-    "share transfer": ("holder", "1 --to {ben} --shares 100"),
     "share limits set": ("issuer", "1 --max-shares 2000"),
     "income pay": ("customer", "1 --dollars 500 --ref INV-1"),
-    "income pay 1": ("customer", "--dollars 500"),
-    "income prepay": ("customer", "1 --dollars 500 --days 30"),
-    "payment deposit": ("customer", "7"),
-    "trade sell": ("holder", "1 --shares 100 --price 30"),
-    "trade take": ("newcomer", "{offer} --shares 100"),
-    "trade buy": ("newcomer", "1 --shares 100"),
-    "lease offer": ("operator", "1 --hours 48 --gpus 2 --price 2"),
-    "share-loan offer": ("customer", "1 --dollars 100 --limit 10 --rate-bps 100 --notice-days 7"),
 }
 
 
@@ -55,12 +47,12 @@ def terminal(marketplace):
 
 @pytest.mark.parametrize("verb", VERBS)
 def test_send__a_second_run_finishes_first__the_first_sends_nothing(
-    request, terminal, marketplace, offer, verb
+    request, terminal, marketplace, verb
 ):
     """The first run is held after planning, while a second run of the same command completes."""
     role, options = VERBS[verb]
     account = request.getfixturevalue(role)
-    line = f"{verb} {options.format(ben=marketplace.newcomer.address, offer=offer)} --yes"
+    line = f"{verb} {options.format(ben=marketplace.newcomer.address)} --yes"
     nonce_after_second_run = []
 
     def second_run():

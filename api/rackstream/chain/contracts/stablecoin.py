@@ -5,7 +5,7 @@ from itertools import pairwise
 
 from rackstream.chain.contracts.base import ZERO_ADDRESS, At, Contract
 from rackstream.chain.views import Log
-from rackstream.domain.errors import ContractReverted
+from rackstream.domain.errors import ContractReverted, UndecodableAnswer
 from rackstream.domain.payments.eip3009 import Authorization, ExactPayment
 from rackstream.domain.signing.eip712 import address_word
 from rackstream.domain.signing.hashing import keccak256
@@ -45,6 +45,13 @@ class Stablecoin(Contract):
         Raises ContractReverted or UndecodableAnswer if the stablecoin does not have this function.
         """
         return bool(await self.read("paused", block=block))
+
+    async def is_known_paused(self) -> bool:
+        """Like `is_paused`, but False for a stablecoin that cannot be paused."""
+        try:
+            return await self.is_paused()
+        except ContractReverted, UndecodableAnswer:
+            return False
 
     async def is_blacklisted(self, account: Address, *, block: At = "latest") -> bool:
         """Whether the stablecoin's issuer has blocked an account. Raises the errors of

@@ -12,7 +12,7 @@ from typing import Final
 from rackstream.base.concurrency import map_concurrently
 from rackstream.base.option_names import switch
 from rackstream.chain.contracts.prepayments import BLOCKED_WARNING
-from rackstream.chain.plan import Plan, Step, Summary
+from rackstream.chain.plan import OutOfDate, Plan, Step, Summary
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
 from rackstream.domain.errors import NoStatement
@@ -76,8 +76,19 @@ async def cure(
     if sale and is_forced and len(defaulted) == 1:
         plan = _ending_auction(plan, sale, is_batch=is_batch)
         ended = "the default and the auction"
+
+    async def find_cure() -> str | None:
+        now = await read_loans(platform, cluster_id, await platform.client.scanned_head())
+        return None if now and now.loans[rank - 1].is_in_default else "the default has been cured"
+
+    async def recheck() -> None:
+        if change := await find_cure():
+            raise OutOfDate(change)
+
     return replace(
         plan,
+        recheck=recheck,
+        find_repeat=find_cure,
         terms=[*_payment_terms(usd6, waiting, is_sold=is_sold), *settling.obstacles],
         summary=Summary("Pay", "the arrears of", usd6, [("It ends", ended)], cluster_id),
     )

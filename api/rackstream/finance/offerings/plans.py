@@ -35,6 +35,7 @@ from rackstream.own.shares.lost_payees import (
     find_lost_payees,
     names_of,
     require_not_lost,
+    require_reachable,
     require_safe_payee,
 )
 
@@ -93,6 +94,7 @@ async def subscribe(
         # Ignore the stablecoin's refusal: the approval has not been sent yet.
         if revert.name.startswith("Offering_"):
             raise
+    await require_reachable(platform, sender, investor)
     if (held := await platform.stablecoin.balance_of(sender)) < cost:
         raise TransactionRefused(
             f"{counted(shares, 'share')} would cost {price(cost)}, but this address has only"

@@ -12,7 +12,7 @@ from rackstream.chain.networks import coin_of
 from rackstream.chain.plan import OutOfDate, Plan, Step
 from rackstream.chain.platform import Platform
 from rackstream.chain.sending.plans import Sent
-from rackstream.domain.errors import ContractReverted, TransactionRefused, UndecodableAnswer
+from rackstream.domain.errors import ContractReverted, TransactionRefused
 from rackstream.domain.formatting import cents, coins, counted, price
 from rackstream.domain.terms import grave_risk
 from rackstream.domain.types import Address
@@ -53,9 +53,8 @@ class Payout:
 async def plan_payout(register: RegisterReader, sender: Address, min_usd6: int) -> Payout:
     """Plan to pay each unclaimed amount of at least `min_usd6`, the largest first."""
     platform = register.platform
-    with suppress(ContractReverted, UndecodableAnswer):
-        if await platform.stablecoin.is_paused():
-            raise TransactionRefused("the stablecoin is paused, so nobody can be paid now")
+    if await platform.stablecoin.is_known_paused():
+        raise TransactionRefused("the stablecoin is paused, so nobody can be paid now")
     dues = sorted(await register.dues(), key=lambda due: -due.usd6)
     parties = {
         due: (await register.successor(due.owner), due.creditor, due.recipient)

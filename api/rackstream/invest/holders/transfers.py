@@ -16,6 +16,7 @@ from rackstream.invest.trades.accrued_terms import describe_accrued, sellers_ris
 from rackstream.invest.trades.book_value import read_balance_sheet
 from rackstream.kit.local_node import has_shortcuts
 from rackstream.own.income.reader import newest_block
+from rackstream.own.shares.lost_payees import require_reachable
 from rackstream.own.shares.reader import transfer_refusal
 
 
@@ -72,6 +73,7 @@ async def _plan_transfer(
         if not await platform.identity.can_receive(to):
             reason = f"{to} is not admitted as an investor. {_how_to_admit(platform, to)}"
         raise TransactionRefused(f"the shares cannot be transferred: {reason}", value=to)
+    await require_reachable(platform, owner, to)
     what = f"{share_count(units)} of cluster {cluster_id} to {to}"
     unclaimed = await share.claimable_usd6(owner, block=NEXT_BLOCK)
     sheet = await read_balance_sheet(

@@ -17,6 +17,7 @@ from rackstream.domain.terms import Risk, grave_risk
 from rackstream.domain.types import Address
 from rackstream.own.shares import messages, reader
 from rackstream.own.shares.contract import HoldingRefusal
+from rackstream.own.shares.lost_payees import require_reachable
 from rackstream.own.shares.wallet_lists import BadRows
 
 BATCH: Final = 100
@@ -77,6 +78,7 @@ async def issue(
     if len(steps) > 1:
         await _require_authorised(platform, cluster_id, sum(missing.values()))
     await _require_no_replaced_wallet(platform, issued, allocations)
+    await require_reachable(platform, issuer, *missing)
     terms = [
         *_earlier_terms(allocations, issued),
         *(_unlisted_warnings(issued, allocations) if rows is not None else ()),

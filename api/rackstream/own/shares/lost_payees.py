@@ -1,4 +1,4 @@
-"""Keeps claims and refunds from paying a wallet that was reported lost.
+"""Keeps orders, claims and refunds from paying a wallet that was reported lost.
 
 Only that wallet itself may send such a payment: if it can sign, its money is not gone.
 """
@@ -25,6 +25,22 @@ def require_not_lost(sender: Address, lost_payees: Iterable[Address]) -> None:
             " is only the holder's payee, the holder can set another. If it is not lost after all,"
             " sign with it",
             value=others[0],
+        )
+
+
+async def require_reachable(
+    platform: Platform, sender: Address, *recipients: Address | None
+) -> None:
+    """Raise Conflict if the sender names a lost wallet to receive money, shares or a right."""
+    if not (others := set(recipients) - {None, sender}):
+        return
+    block = await platform.client.scanned_head()
+    lost = await OpenOrderReader(platform).lost_wallets(block)
+    if named := sorted(wallet for wallet in lost if wallet in others):
+        raise Conflict(
+            f"{named[0]} was reported lost, so nobody could use what it receives. Ask its owner"
+            " for the new wallet",
+            value=named[0],
         )
 
 

@@ -33,6 +33,7 @@ from rackstream.own.shares.contract import (
     attestation_message,
     attestation_struct,
 )
+from rackstream.own.shares.lost_payees import require_reachable
 
 MAX_LOCK_DAY: Final = 2**16 - 1
 """The latest end of a lock-up that the contract can store, in days since 1970. It is in 2149."""
@@ -231,6 +232,7 @@ async def pledge(
     ]
     if assignment is not None:
         units, payee = assignment
+        await require_reachable(platform, owner, payee)
         text = f"Assign the income of {shares(units)} of them to {payee}."
         steps.append(share.step("assignIncome", taker, units, payee, text=text))
         terms.append("Assigned income cannot be taken back while the pledge lasts.")
@@ -339,6 +341,7 @@ async def propose_transfer(
     text = f"Propose to move {share_count(amount)} of cluster {cluster_id} from {owner} to {to}."
     arguments = cluster_id, owner, to, amount, reference
     plan = await _enforce(platform, "proposeForcedTransfer", *arguments, text=text)
+    await require_reachable(platform, agent, to)
     order = await _as_proposed(platform, OrderKind.FORCED_TRANSFER, *arguments)
     block = await platform.client.scanned_head()
     same = (

@@ -89,8 +89,8 @@ async def plan_extension(
         posted = book.offer(offer_id) if offer_id else await _cheapest(platform, book, lease, hours)
         if posted.offer.cluster_id != lease.cluster_id:
             raise LeaseRefused(f"offer {posted.short_id} is not for cluster {lease.cluster_id}")
-        plan = await plans.plan_rental(
-            platform, sender, posted.offer_id.hex(), lease.gpus, hours, starts_at=starts_at
+        plan = await plans.plan_lease(
+            platform, sender, posted, lease.gpus, hours, starts_at=starts_at
         )
     except LeaseRefused as refusal:
         # An earlier run may have used up the offer. Its success must not look like a failure.
@@ -123,7 +123,7 @@ async def plan_extension(
             )
         remedy = f"Ask the operator to assign the GPUs of lease {lease.lease_id} to the new lease."
         terms.append(grave_risk(f"{danger} {remedy}"))
-    return replace(plan, terms=terms, done_before=done, find_repeat=None)
+    return replace(plan, terms=terms, done_before=done)
 
 
 async def _cheapest(

@@ -19,6 +19,7 @@ from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.signing.eip712 import TypedMessage
 from rackstream.domain.types import ZERO_DIGEST, Address
 from rackstream.oracle.audit.stuck_payments import StuckPayment
+from rackstream.own.shares.lost_payees import require_reachable
 from rackstream.sell.payments.messages import royalty
 from rackstream.sell.payments.reader import Sweep, read_model, read_sessions
 
@@ -45,6 +46,7 @@ async def deposit(
 
 
 async def _deposit(platform: Platform, sender: Address, usd6: int, payer: Address) -> Plan:
+    await require_reachable(platform, sender, payer)
     payments = platform.get(InferencePayments)
     whose = "your balance" if payer == sender else f"the balance of {payer}"
     gift = f"The money then belongs to {payer}. You cannot take it back."
@@ -168,6 +170,7 @@ async def register_model(
     weights: bytes = ZERO_DIGEST,
 ) -> Plan:
     """Plan to register a model that the sender owns. By default the sender gets its royalties."""
+    await require_reachable(platform, sender, pay_to)
     pay_to = pay_to or sender
     text = f"Register the model {name!r}, with a royalty of {royalty(royalty_bps)} for {pay_to}."
     registry = platform.contract("ModelRegistry")
@@ -185,6 +188,7 @@ async def set_royalty(
     pay_to: Address | None = None,
 ) -> Plan:
     """Plan to change a model's royalty, its payee, or both. Raises NotFound."""
+    await require_reachable(platform, sender, pay_to)
     model = await read_model(platform, sender, name)
     registry = platform.contract("ModelRegistry")
     steps = []

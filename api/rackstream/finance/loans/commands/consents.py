@@ -140,7 +140,9 @@ async def requested_calls(
     """Build a call for each change option that the user gave."""
     from rackstream.chain.roles import OPERATOR, TRANSFER_AGENT
     from rackstream.finance.loans.plans import calls
+    from rackstream.own.shares.lost_payees import require_reachable
 
+    await require_reachable(run.platform, run.address, changes.get("payee"))
     builders: Mapping[str, Any] = {
         "sponsor": calls.new_sponsor,
         "payee": calls.new_payee,
@@ -235,7 +237,9 @@ async def draw_reserve(
 ) -> None:
     """Propose a payment from the reserve beyond the trustee's yearly limit, and consent to it."""
     from rackstream.finance.loans.plans.calls import reserve_draw
+    from rackstream.own.shares.lost_payees import require_reachable
 
+    await require_reachable(run.platform, run.address, payee)
     call = reserve_draw(run.platform, cluster_id, amount, payee, document)
     await send_consent(run, cluster_id, call)
 

@@ -230,7 +230,9 @@ async def propose(
     """
     from rackstream.finance.loans.plans.borrowing import WantedLoan, opening
     from rackstream.finance.offerings.reader.terms import read_offering
+    from rackstream.own.shares.lost_payees import require_reachable
 
+    await require_reachable(run.platform, run.address, terms["payee"])
     if terms["payee"] is None:
         terms["payee"] = (await read_offering(run.platform, cluster_id)).terms.payee
     flags = ("before_acceptance", "without_refinancing", "beyond_income", "outside_agent")

@@ -25,6 +25,7 @@ from rackstream.invest.trades.plans.planner import DEFAULT_HOURS, MAX_HOURS
 from rackstream.invest.trades.plans.price_guard import with_price_guard
 from rackstream.invest.trades.reader import ShareOfferReader
 from rackstream.own.income.reader import newest_block
+from rackstream.own.shares.lost_payees import require_reachable
 
 _YEAR_BPS_DAYS: Final = 10_000 * 365
 _NOT_ADMITTED: Final = "ShareLoans_WalletNotAttested"
@@ -318,9 +319,12 @@ async def plan_release_to(
     units = held if units is None else units
 
     async def plan() -> Plan:
-        require_ranges(ShareLoanRefused, ("number of shares", units, 1, max(held, 1), shares))
+        if not held:
+            raise ShareLoanRefused("The loan wallet has no shares that can be sent.", value=units)
+        require_ranges(ShareLoanRefused, ("number of shares", units, 1, held, shares))
         if rule := await context.why_not(loan.cluster_id, position.history.wallet, receiver, units):
             raise ShareLoanRefused(describe_rule(rule, "loan wallet", "receiver"))
+        await require_reachable(context.platform, context.account, receiver)
         text = f"You send {given}, without payment."
         arguments = *loan, receiver, units
         return await context.plan(text, "releaseTo", *arguments, title="Give the shares away")

@@ -29,6 +29,7 @@ from rackstream.invest.trades.messages import estimate
 from rackstream.invest.trades.plans.checks import find_offer, require_ranges
 from rackstream.invest.trades.plans.planner import DEFAULT_HOURS, MAX_HOURS
 from rackstream.invest.trades.reader import short_id
+from rackstream.own.shares.lost_payees import require_reachable
 
 
 @dataclass(frozen=True, slots=True)
@@ -177,6 +178,7 @@ async def plan_forgiveness(
 
 
 async def plan_assignment(context: ShareLoanContext, loan: ShareLoanId, lender: Address) -> Plan:
+    await require_reachable(context.platform, context.account, lender)
     debt = price((await context.position(loan)).debt_usd6)
     text = f"You give the loan, of which {debt} are owed, to {lender}. This cannot be undone."
     terms = []

@@ -132,9 +132,8 @@ class TradeCheck:
 
 async def money_obstacle(coin: Stablecoin, *parties: Address) -> str | None:
     """Return a reason if the stablecoin is paused or has blocked a party, else None."""
-    with suppress(ContractReverted, UndecodableAnswer):
-        if await coin.is_paused():
-            return words.PAUSED
+    if await coin.is_known_paused():
+        return words.PAUSED
     with suppress(ContractReverted, UndecodableAnswer):
         for party in parties:
             if await coin.is_blacklisted(party):
