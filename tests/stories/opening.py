@@ -27,13 +27,15 @@ def open_clusters(story, dice):
     for account in INVESTORS.values():
         story.platform.fund(account, 900_000)
     _create_offered(story, dice)
-    _create_direct(story)
-    _create_planned(story, dice)
+    create_direct(story)
+    create_planned(story, on_order=dice.choice(["0%", "30%"]))
+    for name in dice.sample(list(INVESTORS), dice.choice([0, 2, 2])):
+        story.order(name, "subscribe", PLANNED, dice.choice([40, 150]))
     story.platform.simulate([OFFERED, DIRECT], 2, utilisation=0.8, rent=2.5)
     story.start_pages()
 
 
-def _write_cluster_file(name, symbol, *, loans=(), **offering):
+def write_cluster_file(name, symbol, *, loans=(), **offering):
     document = {
         "name": name,
         "symbol": symbol,
@@ -62,13 +64,13 @@ def _create_offered(story, dice):
     lenders = dice.sample(["bob", "cy", "dan"], len(loans))
     story.findings.log.append(f"# cluster 1: ann 400, bob 300 shares; loans {loans} from {lenders}")
     story.platform.create_cluster(
-        file=_write_cluster_file("Offered", "OFF", loans=loans),
+        file=write_cluster_file("Offered", "OFF", loans=loans),
         holders={INVESTORS["ann"]: 400, INVESTORS["bob"]: 300},
         lenders=[INVESTORS[name] for name in lenders] or None,
     ).send()
 
 
-def _create_direct(story):
+def create_direct(story):
     """Its issuer has handed out the shares itself."""
     story.findings.log.append("# cluster 2: ann 300, dan 200 shares")
     holders = {INVESTORS["ann"]: 300, INVESTORS["dan"]: 200}
@@ -79,25 +81,27 @@ def _create_direct(story):
         )
 
 
-def _create_planned(story, dice):
-    """It still raises money, and its GPUs never come."""
+def write_planned_file(story, name, symbol, *, on_order):
     Path("prospectus.pdf").write_text("A prospectus")
-    path = _write_cluster_file(
-        "Planned",
-        "PLAN",
+    return write_cluster_file(
+        name,
+        symbol,
         softCap=100,
         closesAt=story.date(days_ahead=12),
         deliverBy=story.date(days_ahead=60),
-        onOrder=dice.choice(["0%", "30%"]),
+        onOrder=on_order,
         prospectus="prospectus.pdf",
         payee=story.platform.accounts[18],
         operator=story.platform.accounts[19],
         transferAgent=story.address("agent"),
     )
+
+
+def create_planned(story, *, on_order):
+    """It still raises money, and its GPUs never come."""
+    path = write_planned_file(story, "Planned", "PLAN", on_order=on_order)
     issuer = story.accounts["issuer"]
     offices = f"--sponsor {issuer} --trustee {story.accounts['trustee']}"
     story.send(f"offering create --file {path} {offices}", issuer)
     story.send(f"offering finalize {PLANNED} --file {path}", issuer)
     story.send(f"offering create --file {path}", issuer)
-    for name in dice.sample(list(INVESTORS), dice.choice([0, 2, 2])):
-        story.order(name, "subscribe", PLANNED, dice.choice([40, 150]))

@@ -31,6 +31,8 @@ _LAST_MINUTES = 900
 class Story:
     def __init__(self, platform):
         self.platform = platform
+        self.chain_url = platform.urls["chain"]
+        self.records = platform.deployments
         self._parties = {}
         self._notices = {}
         self._read_commands = set()
@@ -147,8 +149,8 @@ class Story:
         if account and "--account" in options:
             words += ["--account", account]
         environment = {
-            "RACKSTREAM_RPC_URL": self.platform.urls["chain"],
-            "RACKSTREAM_DEPLOYMENTS_DIR": str(self.platform.deployments),
+            "RACKSTREAM_RPC_URL": self.chain_url,
+            "RACKSTREAM_DEPLOYMENTS_DIR": str(self.records),
             "COLUMNS": "200",
         }
         runner = CliRunner(mix_stderr=False)
