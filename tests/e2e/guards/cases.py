@@ -147,7 +147,7 @@ CASES = {
     "income distribute": Case("ann", "{cluster}", ["income pay"]),
     "income withdraw-costs": Case("issuer", "{cluster}", ["income distribute"]),
     "income prepay": Case("ann", "{cluster} --dollars 320 --days 30"),
-    "income refund-prepayments": Case("ann", "{cluster}", acts_in="retired_cluster"),
+    "income refund-prepayments": Case("ann", "{cluster}", acts_in=None),
     "income redirect-refund": Case("ann", "{cluster} 1 --to {bob}"),
     "income pay-holders": Case("bob", "{cluster} --min-dollars 0.01"),
     "reporter register": Case("ann", "--key {reporter_key} --possession {possession}"),
@@ -193,10 +193,10 @@ CASES = {
     "loan refinance": Case("issuer", f"1 {_LOAN_TERMS}"),
     "loan fund": Case(
         "ann",
-        "1 --loan 2 --amount 61000",
+        "1 --loan 2 --amount 60000",
         [
             *("vote delegate", "loan refinance", "refinancing's trustee", "refinancing's proposal"),
-            *(4, "refinancing's vote", 8, "refinancing's result", "refinancing"),
+            *(4, "refinancing's vote", 8, "refinancing's result", "refinancing", "loan repay"),
         ],
     ),
     "loan claim": Case("ann", "1", ["loan repay"]),
