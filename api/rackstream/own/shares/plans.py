@@ -10,9 +10,10 @@ from typing import Any, Final, Literal
 from rackstream.base.countries import country_names
 from rackstream.chain import roles
 from rackstream.chain.contract_accounts import with_delegation
+from rackstream.chain.contracts import ClusterShare
 from rackstream.chain.plan import Plan, Step, rechecked, unrepeated
 from rackstream.chain.platform import Platform
-from rackstream.chain.sending.repeats import PastOrder, describe_repeat
+from rackstream.chain.sending.repeats import Logged, once
 from rackstream.chain.simulation import simulate
 from rackstream.chain.views import Attestation
 from rackstream.domain.errors import ContractReverted, NotFound, OutOfRange
@@ -32,6 +33,7 @@ from rackstream.own.shares.contract import (
     attestation_message,
     attestation_struct,
 )
+from rackstream.own.shares.lost_payees import require_reachable
 
 MAX_LOCK_DAY: Final = 2**16 - 1
 """The latest end of a lock-up that the contract can store, in days since 1970. It is in 2149."""
@@ -230,37 +232,32 @@ async def pledge(
     ]
     if assignment is not None:
         units, payee = assignment
+        await require_reachable(platform, owner, payee)
         text = f"Assign the income of {shares(units)} of them to {payee}."
         steps.append(share.step("assignIncome", taker, units, payee, text=text))
         terms.append("Assigned income cannot be taken back while the pledge lasts.")
     return Plan(steps, terms, done_before=done_before)
 
 
-@unrepeated
 async def release(
     platform: Platform, taker: Address, cluster_id: int, owner: Address, amount: int | None = None
 ) -> Plan:
     """Plan to release shares that `owner` pledged to `taker`, by default all. Raises NotFound."""
     share = await platform.share(cluster_id)
+    if amount is None:
+        return await _release(share, taker, owner, None)
+    same = {"owner": owner, "taker": taker, "amount": amount}
+    history = Logged(f"released {share_count(amount)} of {owner}", share, "Release", same)
+    return await once(platform, _release(share, taker, owner, amount), history)
+
+
+async def _release(share: ClusterShare, taker: Address, owner: Address, amount: int | None) -> Plan:
     held = (await share.encumbrance_of(owner, taker)).amount
     if held == 0:
         raise NotFound(f"{owner} has pledged no shares to {taker}", value=owner)
-    is_part = amount is not None
     amount = held if amount is None else min(amount, held)
     text = f"Release {shares(amount)} of the {share_count(held)} that {owner} pledged to you."
-    events = share.newest_first(
-        ["Release"], from_block=platform.block_of("ClusterRegistry"), first_indexed=owner
-    )
-    earlier = [
-        PastOrder(event.fields["amount"], event.log)
-        async for event in events
-        if event.fields["taker"] == taker
-    ]
-    done = f"released {share_count(amount)} of {owner}"
-    return Plan.of(
-        share.step("release", owner, amount, text=text),
-        done_before=await describe_repeat(platform, earlier, amount, done) if is_part else None,
-    )
+    return Plan.of(share.step("release", owner, amount, text=text))
 
 
 async def release_expired(
@@ -344,6 +341,7 @@ async def propose_transfer(
     text = f"Propose to move {share_count(amount)} of cluster {cluster_id} from {owner} to {to}."
     arguments = cluster_id, owner, to, amount, reference
     plan = await _enforce(platform, "proposeForcedTransfer", *arguments, text=text)
+    await require_reachable(platform, agent, to)
     order = await _as_proposed(platform, OrderKind.FORCED_TRANSFER, *arguments)
     block = await platform.client.scanned_head()
     same = (

@@ -140,7 +140,9 @@ async def requested_calls(
     """Build a call for each change option that the user gave."""
     from rackstream.chain.roles import OPERATOR, TRANSFER_AGENT
     from rackstream.finance.loans.plans import calls
+    from rackstream.own.shares.lost_payees import require_reachable
 
+    await require_reachable(run.platform, run.address, changes.get("payee"))
     builders: Mapping[str, Any] = {
         "sponsor": calls.new_sponsor,
         "payee": calls.new_payee,
@@ -170,7 +172,7 @@ async def listed_call(run: Run, cluster_id: int, call_id: str) -> VehicleCall:
     return VehicleCall(found.target, found.data)
 
 
-@consent.sends("request", signer=OFFICE)
+@consent.idempotent("request", signer=OFFICE)
 @cluster_argument
 @request_options
 async def request(run: Run, /, cluster_id: int, **changes: Any) -> None:
@@ -182,7 +184,7 @@ async def request(run: Run, /, cluster_id: int, **changes: Any) -> None:
     await send_consent(run, cluster_id, await requested_call(run, cluster_id, changes))
 
 
-@consent.sends("approve", signer=OFFICE)
+@consent.idempotent("approve", signer=OFFICE)
 @cluster_argument
 @_call_argument
 async def approve(run: Run, cluster_id: int, call_id: str) -> None:
@@ -190,7 +192,7 @@ async def approve(run: Run, cluster_id: int, call_id: str) -> None:
     await send_consent(run, cluster_id, await listed_call(run, cluster_id, call_id))
 
 
-@consent.sends("object", signer=OFFICE)
+@consent.idempotent("object", signer=OFFICE)
 @cluster_argument
 @_call_argument
 async def object_to(run: Run, cluster_id: int, call_id: str) -> None:
@@ -198,7 +200,7 @@ async def object_to(run: Run, cluster_id: int, call_id: str) -> None:
     await send_consent(run, cluster_id, await listed_call(run, cluster_id, call_id), agrees=False)
 
 
-@consent.sends("wind-up", signer=OFFICE)
+@consent.idempotent("wind-up", signer=OFFICE)
 @cluster_argument
 @click.option("--price", type=SixDecimals(), required=True, help="Dollars that the payer pays.")
 @click.option("--payer", type=Wallet(), required=True, help="The buyer, or the insurer.")
@@ -225,7 +227,7 @@ async def wind_up(
     await send_consent(run, cluster_id, call)
 
 
-@consent.sends("draw-reserve", signer=OFFICE)
+@consent.idempotent("draw-reserve", signer=OFFICE)
 @cluster_argument
 @click.option("--dollars", "amount", type=SixDecimals(), required=True, help="The amount.")
 @click.option("--payee", type=Wallet(), required=True, help="The payee, such as a GPU's seller.")
@@ -235,12 +237,14 @@ async def draw_reserve(
 ) -> None:
     """Propose a payment from the reserve beyond the trustee's yearly limit, and consent to it."""
     from rackstream.finance.loans.plans.calls import reserve_draw
+    from rackstream.own.shares.lost_payees import require_reachable
 
+    await require_reachable(run.platform, run.address, payee)
     call = reserve_draw(run.platform, cluster_id, amount, payee, document)
     await send_consent(run, cluster_id, call)
 
 
-@consent.sends("execute", signer="anybody; in a sale the buyer, who pays the price")
+@consent.idempotent("execute", signer="anybody; in a sale the buyer, who pays the price")
 @cluster_argument
 @_call_argument
 async def execute(run: Run, cluster_id: int, call_id: str) -> None:
