@@ -58,7 +58,7 @@ def test_deposit__more_than_the_wallet_has_left__is_refused(collecting_gateway, 
     assert f"dev mint --to {customer} --dollars 1" in refusal
 
 
-def test_deposit__same_within_five_days__needs_again(collecting_gateway, terminal, customer, holder):
+def test_deposit__same_in_five_days__needs_again(collecting_gateway, terminal, customer, holder):
     """The command's argument is the amount in dollars."""
     terminal.ok("payment deposit 1 --yes", customer)
     terminal.ok("payment deposit 2 --yes", customer)
