@@ -14,7 +14,6 @@ from collections.abc import Collection, Sequence
 from datetime import UTC, datetime
 from decimal import Context, Decimal
 from fractions import Fraction
-from itertools import accumulate, pairwise
 from unicodedata import category
 
 from rackstream.domain.types import DAY_SECONDS
@@ -111,15 +110,6 @@ def cents(usd6: int) -> str:
 def rounding_down(amounts_usd6: Collection[int]) -> int:
     """Return the line "Rounding" of a column whose amounts and total are all rounded down."""
     return floor_cent(sum(amounts_usd6)) - sum(map(floor_cent, amounts_usd6))
-
-
-def add_up_in_cents(amounts_usd6: Sequence[int]) -> list[int]:
-    """Round amounts to whole cents, so that their sum equals the exact total rounded down.
-
-    Each result differs from its exact amount by less than a cent.
-    """
-    sums = [floor_cent(total) for total in accumulate(amounts_usd6, initial=0)]
-    return [after - before for before, after in pairwise(sums)]
 
 
 def exact_dollars(usd6: int) -> str:

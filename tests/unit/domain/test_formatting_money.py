@@ -5,10 +5,10 @@ from hypothesis import strategies as st
 
 from rackstream.domain.amounts import parse_amount
 from rackstream.domain.formatting import (
-    add_up_in_cents,
     dollars,
     exact_dollars,
     percent,
+    rounding_down,
     shares,
     units,
 )
@@ -43,8 +43,6 @@ def test_percent__ratio__is_rounded_down():
 
 
 @given(st.lists(st.integers(0, 10**15)))
-def test_add_up_in_cents__any_amounts__total_is_exact_and_each_within_a_cent(amounts):
-    cents = add_up_in_cents(amounts)
-    assert sum(cents) == sum(amounts) // 10_000 * 10_000
-    assert all(amount % 10_000 == 0 for amount in cents)
-    assert all(abs(rounded - exact) < 10_000 for rounded, exact in zip(cents, amounts, strict=True))
+def test_rounding_down__any_amounts__makes_the_column_add_up(amounts):
+    shown = [amount // 10_000 * 10_000 for amount in amounts]
+    assert sum(shown) + rounding_down(amounts) == sum(amounts) // 10_000 * 10_000

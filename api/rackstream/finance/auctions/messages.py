@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from rackstream.chain.contracts import DecodedEvent
 from rackstream.chain.views import WaterfallState
-from rackstream.domain.formatting import UNIT, add_up_in_cents, at_least, cents, dollars, price, utc
+from rackstream.domain.formatting import UNIT, at_least, cents, dollars, price, utc
 from rackstream.finance.auctions.reader import Appraisal, Sale, Stage
 from rackstream.finance.auctions.schedule import CALL_CLOSING_SECONDS
 from rackstream.finance.auctions.waiting import MIN_USD6, WaitingMoney
@@ -84,14 +84,11 @@ def describe_opening_bid(sale: Sale) -> str:
     )
 
 
-def in_cents(parts: PriceDivision) -> list[int]:
-    """Round the amounts for lenders, operator and holders to cents that add up to the total."""
-    return add_up_in_cents([parts.lenders_usd6, parts.operator_usd6, parts.holders_usd6])
-
-
 def describe_division(parts: PriceDivision) -> str:
-    lenders, operator, holders = map(dollars, in_cents(parts))
-    return f"{lenders} to the lenders, {operator} to the operator, {holders} to the holders"
+    return (
+        f"{dollars(parts.lenders_usd6)} to the lenders, {dollars(parts.operator_usd6)} to the"
+        f" operator, {dollars(parts.holders_usd6)} to the holders"
+    )
 
 
 def describe_per_share(parts: PriceDivision, supply: int) -> str:

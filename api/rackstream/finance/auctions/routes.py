@@ -27,7 +27,6 @@ routes: Final = Routes(
     "owners",
     {
         "auction_stage": messages.describe_stage,
-        "division_in_cents": messages.in_cents,
         "per_share": messages.describe_per_share,
         "appraisal": messages.describe_appraisal,
         "hand_over": messages.describe_hand_over,

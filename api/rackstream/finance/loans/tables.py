@@ -77,7 +77,7 @@ def _coverage_table(reading: LoansReading) -> Table:
         table.add_row("DSCR", reading.why_no_coverage, "–")
     else:
         earned = dollars(coverage.earned_usd6)
-        due = dollars(coverage.due_usd6)
+        due = at_least(coverage.due_usd6)
         source = f"{earned} ÷ {due} since {utc(coverage.since)}"
         table.add_row("DSCR", source, multiple(coverage.ratio_bps))
     if reading.awaits_income:

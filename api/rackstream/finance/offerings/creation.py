@@ -18,7 +18,7 @@ from rackstream.chain.record.verification import created_address
 from rackstream.chain.simulation import simulate
 from rackstream.chain.views import ClusterStatus
 from rackstream.domain.errors import ConfigurationError, Conflict, DeploymentError
-from rackstream.domain.formatting import dollars
+from rackstream.domain.formatting import at_least, dollars
 from rackstream.domain.revenue.debt_service import PERIOD_SECONDS
 from rackstream.domain.revenue.outlook.assumptions import MONTH_HOURS
 from rackstream.domain.signing.codec import to_hex
@@ -356,7 +356,7 @@ def compare_with_forecast(cluster: ClusterFile, takes_risk: bool) -> list[Risk]:
     if earned * BPS >= due * _MIN_COVERAGE_BPS:
         return []
     text = (
-        f"loan payments can reach {dollars(due)} every 30 days, but the forecast income after"
+        f"loan payments can reach {at_least(due)} every 30 days, but the forecast income after"
         f" running costs is only {dollars(earned)}. It should be at least 1.2 times the payments,"
         " because lenders can sell a cluster that falls behind"
     )

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from rackstream.domain.formatting import dollars, percent, utc
+from rackstream.domain.formatting import at_least, dollars, percent, utc
 from rackstream.domain.revenue.debt_service import PERIOD_SECONDS
 from rackstream.domain.types import BPS, EPOCH_SECONDS
 from rackstream.finance.auctions.messages import (
@@ -62,8 +62,8 @@ def warn_loans(
             yield Notice(Kind.DEFAULT, ALERT, cluster_id, text, move or action, since=ends, key=key)
         elif loan.late_days and reading.awaits_income:
             text = (
-                f"Loan {rank} gets {dollars(loan.arrears_usd6)} of the next income, before holders."
-                f" Without income, it is in default from {utc(ends)} on. {own_money}"
+                f"Loan {rank} gets {at_least(loan.arrears_usd6)} of the next income, before"
+                f" holders. Without income, it is in default from {utc(ends)} on. {own_money}"
             ).rstrip()
             yield Notice(Kind.WAITING_LOAN, INFO, cluster_id, text, move or action, key=rank)
         elif loan.late_days:

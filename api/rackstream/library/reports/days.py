@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from rackstream.base.schemas import BigInteger, Row
-from rackstream.domain.formatting import add_up_in_cents, dollars, percent
+from rackstream.domain.formatting import dollars, percent, rounding_down
 from rackstream.kit.cli.tables import Table, gpu_hours, numbers, table_of
 
 
@@ -40,14 +40,11 @@ def totals_table(totals: Day, income_label: str = "income", earlier_costs_usd6: 
     steps = {"− running costs": totals.operator_usd6 - earlier_costs_usd6}
     if earlier_costs_usd6:
         steps["− costs of earlier hours"] = earlier_costs_usd6
-    steps |= {
-        "− lenders": totals.lenders_usd6,
-        "− reserve": totals.reserve_usd6,
-        "= holders": totals.holders_usd6,
-    }
-    # The first amount is simply rounded down, as the holders' part is on every other screen.
-    holders_first = add_up_in_cents([*steps.values()][::-1])
-    for step, usd6 in zip(steps, holders_first[::-1], strict=True):
+    steps |= {"− lenders": totals.lenders_usd6, "− reserve": totals.reserve_usd6}
+    if rest_usd6 := rounding_down([*steps.values(), totals.holders_usd6]):
+        steps["− rounding"] = rest_usd6
+    steps["= holders"] = totals.holders_usd6
+    for step, usd6 in steps.items():
         table.add_row(step, dollars(usd6))
     table.add_section()
     return table

@@ -5,7 +5,7 @@ from datetime import datetime, timedelta
 from typing import Any, Final
 
 from rackstream.base.schemas import BigInteger, Row
-from rackstream.domain.formatting import add_up_in_cents, at_least, counted, dollars
+from rackstream.domain.formatting import at_least, counted, dollars
 from rackstream.kit.cli.accounts import alias_of
 from rackstream.kit.cli.json_output import plain
 from rackstream.library.reports.shortcut_result import ShortcutResult
@@ -112,13 +112,12 @@ class SoldCluster(ShortcutResult):
 
     def _debt_notes(self) -> Iterator[str]:
         if self.unpaid_debt_usd6:
-            yield f"{dollars(self.unpaid_debt_usd6)} of debt remains unpaid."
-        parts = add_up_in_cents([shortfall.unpaid_usd6 for shortfall in self.shortfalls])
-        for shortfall, usd6 in zip(self.shortfalls, parts, strict=True):
+            yield f"{at_least(self.unpaid_debt_usd6)} of debt remains unpaid."
+        for shortfall in self.shortfalls:
             lender = alias_of(shortfall.lender) or shortfall.lender
-            yield f"  {lender} is short {dollars(usd6)} on loan {shortfall.loan}."
+            yield f"  {lender} is short {at_least(shortfall.unpaid_usd6)} on loan {shortfall.loan}."
         if self.unpaid_operator_usd6:
-            yield f"The operator is short {dollars(self.unpaid_operator_usd6)} of running costs."
+            yield f"The operator is short {at_least(self.unpaid_operator_usd6)} of running costs."
 
     def _prepaid_notes(self) -> Iterator[str]:
         if self.prepaid_released_usd6:
@@ -132,6 +131,5 @@ class SoldCluster(ShortcutResult):
 
 
 def _who_got(lenders_usd6: int, operator_usd6: int, holders_usd6: int) -> str:
-    parts = add_up_in_cents([lenders_usd6, operator_usd6, holders_usd6])
-    lenders, operator, holders = map(dollars, parts)
+    lenders, operator, holders = map(dollars, (lenders_usd6, operator_usd6, holders_usd6))
     return f"Lenders got {lenders}, the operator {operator}, and holders {holders}."

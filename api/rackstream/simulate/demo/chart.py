@@ -9,7 +9,7 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
-from rackstream.domain.formatting import UNIT, add_up_in_cents, dollars, percent
+from rackstream.domain.formatting import UNIT, dollars, percent
 from rackstream.domain.telemetry.epochs import epoch_end, epoch_start
 from rackstream.domain.types import BPS, EPOCH_SECONDS, Epoch
 from rackstream.simulate.demo.report import (
@@ -261,7 +261,7 @@ def _bars(
 ) -> None:
     """Draw amounts as horizontal bars. Bars are blue, unless `marked` gives them a colour."""
     names = list(parts_usd6)
-    amounts = add_up_in_cents(list(parts_usd6.values()))
+    amounts = list(parts_usd6.values())
     total = max(sum(amounts), 1)
     values = [amount / UNIT for amount in amounts]
     colours = [marked.get(name, BLUE) for name in names]

@@ -8,7 +8,7 @@ from rich.console import Console
 from rich.markup import escape
 from rich.table import Table
 
-from rackstream.domain.formatting import add_up_in_cents, dollars, exact_dollars, percent
+from rackstream.domain.formatting import dollars, exact_dollars, percent, rounding_down
 from rackstream.domain.types import BPS
 from rackstream.simulate.demo.equation import Equation
 from rackstream.simulate.demo.market import BUYER, SELLER
@@ -181,10 +181,12 @@ def _earned(result: DemoResult) -> list[tuple[str, str, int]]:
 
 def _amounts(rows: Sequence[tuple[str, str, int]], width: int) -> Table:
     table = _table(width)
-    cents = add_up_in_cents([amount for _, _, amount in rows])
-    for (what, explanation, _), amount in zip(rows, cents, strict=True):
+    amounts = [amount for _, _, amount in rows]
+    for what, explanation, amount in rows:
         table.add_row(f"  {what}", explanation, dollars(amount))
-    table.add_row("  [bold]total[/]", "", f"[bold]{dollars(sum(cents))}[/]")
+    if rest_usd6 := rounding_down(amounts):
+        table.add_row("  rounding", "", dollars(rest_usd6))
+    table.add_row("  [bold]total[/]", "", f"[bold]{dollars(sum(amounts))}[/]")
     return table
 
 

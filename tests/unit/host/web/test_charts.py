@@ -8,7 +8,6 @@ from rackstream.domain.telemetry.figures import ClusterFigures
 from rackstream.domain.types import ClusterId, Epoch
 from rackstream.host.web.machine.hours import MachineHours
 from rackstream.kit.web import charts
-from rackstream.own.clusters.reader.figures import IncomeSplit
 from tests.support.contracts.scenario import USD
 from tests.support.website.pages import tips_of
 
@@ -29,11 +28,6 @@ def y_axis_labels(chart: str) -> list[str]:
 )
 def test_bars__any_amount__has_an_axis_that_covers_it(usd6, axis):
     assert y_axis_labels(charts.bars([{"holders": usd6}], [""], "")) == axis
-
-
-def test_rounded__parts_with_fractions_of_cents__add_up_to_the_total():
-    split = IncomeSplit(operator=7_368_000, lenders=0, reserve=7_579_000, holders=143_945_000)
-    assert split.rounded == {"operator": 7_370_000, "reserve": 7_580_000, "holders": 143_940_000}
 
 
 def test_energy__several_days__are_labelled_at_midnight():

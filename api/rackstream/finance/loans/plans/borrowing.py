@@ -142,7 +142,7 @@ async def _compare_with_income(
     if (earned := await reader.earned_usd6(cluster_id, since, block)) >= due:
         return []
     text = (
-        f"the cluster's loans would need {dollars(due)} every 30 days, but it earned only"
+        f"the cluster's loans would need {at_least(due)} every 30 days, but it earned only"
         f" {dollars(earned)} after running costs in the last 30 days. If it falls behind, lenders"
         " can have it sold"
     )

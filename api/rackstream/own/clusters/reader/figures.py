@@ -11,7 +11,6 @@ from rackstream.chain.views import (
     ClusterStatus,
     WaterfallState,
 )
-from rackstream.domain.formatting import UNIT, add_up_in_cents
 from rackstream.domain.revenue.revenue_audit import is_billing_known
 from rackstream.domain.revenue.stream.growing_amount import GrowingAmount, Rate
 from rackstream.domain.telemetry.epochs import epoch_end
@@ -66,15 +65,6 @@ class IncomeSplit:
     @property
     def total(self) -> int:
         return sum(self.parts.values())
-
-    @property
-    def rounded(self) -> Mapping[str, int]:
-        """Round the parts to cents, so that they add up to the total rounded down. The holders'
-        part is always rounded down, to match other pages. A total below $1 is left unrounded."""
-        if self.total < UNIT:
-            return self.parts
-        cents = add_up_in_cents([*self.parts.values()][::-1])
-        return dict(zip(self.parts, reversed(cents), strict=True))
 
     @property
     def mills(self) -> Mapping[str, int]:
