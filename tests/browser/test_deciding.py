@@ -139,7 +139,7 @@ async def test_pages__good_day_and_auction__fit_one_screen_and_warn(
         page, "unprotected", MAX_WORDS, ".risks >> text=The issuer decides alone"
     )
     await page.goto(portfolio)
-    await expect(page.locator("#positions tbody tr")).to_have_count(5)
+    await expect(page.locator("#positions tbody tr:has(.acts)")).to_have_count(5)
     await check_first_screen(
         page, "portfolio", MAX_PORTFOLIO_WORDS, ".worth .huge", ".hero .button"
     )

@@ -114,7 +114,7 @@ async def test_lend__open_loan__refuses_too_much_and_takes_the_rest(
     await expect(page.locator("#lent")).to_have_value("500")
     await page.click("#lend .button")
     await expect(page.locator("#lend")).to_contain_text(
-        "This cluster has no loan open for funding."
+        "No loan of this cluster can be funded at the moment."
     )
     await expect(page.locator("#lend .note")).to_contain_text("You lent $500.00.")
     assert borrowing.facility.balanceOf(holder) > 0

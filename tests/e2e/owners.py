@@ -120,7 +120,7 @@ async def dismiss_operator(visit, up, platform):
     visit.days_later(3)
     await visit.open(holder, f"/portfolio/{holder.address}")
     await check_looks(page, "portfolio-votes")
-    await follow_notice(page, "See the proposal, and vote")
+    await follow_notice(page, "Open the vote")
     await visit.press("For", "votes count: for")
     await expect(page.locator(".tally b").first).to_have_text("400,000")
     await check_looks(page, "votes")

@@ -76,7 +76,8 @@ async def subscribe(
     offering = await _known(platform, cluster_id)
     investor = investor or sender
     before = (await offering.subscription_of(cluster_id, investor, block=NEXT_BLOCK)).shares
-    already = f"{investor} has already subscribed to {counted(before, 'share')}."
+    subject = "You have" if investor == sender else f"{investor} has"
+    already = f"{subject} already subscribed to {counted(before, 'share')}."
     if in_all:
         if shares <= before:
             return Plan(note=f"nothing sent: {already}")

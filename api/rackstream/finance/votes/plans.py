@@ -129,15 +129,20 @@ async def propose(
     calls = [_call_of(seat, each) for each in wanted]
     targets = [call.target for call in calls]
     calldatas = [call.data for call in calls]
-    for known in votes.proposals:
-        is_same = known.proposer == proposer and list(known.calldatas) == calldatas
-        if is_same and known.is_open:
+    equal = [each for each in votes.proposals if each.is_open and list(each.calldatas) == calldatas]
+    for known in equal:
+        if known.proposer == proposer:
             return Plan(note=f"You proposed this as {short_id(known.id)}. {describe_state(known)}")
     reader = VoteReader(platform)
     decisions = [await reader.decisions(seat, block).read(data) for data in calldatas]
     risks = await reader.risks(seat, decisions, block)
     if too_late := describe_late_vote(await reader.limit(decisions, block), block.time):
         risks.append(too_late)
+    if equal:
+        risks.append(
+            f"Proposal {short_id(equal[0].id)} is open for the same change. A second one can split"
+            " the votes."
+        )
     terms = [*_terms(decisions, risks), _PROCEDURE]
     action = f"Put this to the vote of cluster {cluster_id}."
     title = _title("Propose", decisions)

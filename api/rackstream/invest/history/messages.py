@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Final
 
-from rackstream.domain.formatting import cents, counted, dollars, yearly
+from rackstream.domain.formatting import cents, counted, dollars, whole_dollars, yearly
 from rackstream.domain.revenue.track_record import Outage
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.domain.types import DAY_SECONDS, EPOCH_SECONDS
@@ -42,7 +42,7 @@ def columns_of(periods: Sequence[Period]) -> dict[str, list[str]]:
         "Reserve": [dollars(period.reserve_usd6) for period in periods],
         "Holders": [dollars(period.holders_usd6) for period in periods],
         "Income per share": [cents(period.per_share_usd6) for period in periods],
-        "Debt": [dollars(period.debt_usd6, decimals=0) for period in periods],
+        "Debt": [whole_dollars(period.debt_usd6) for period in periods],
     }
     if not any(period.debt_usd6 or period.lenders_usd6 for period in periods):
         del columns["Lenders"], columns["Debt"]

@@ -87,7 +87,7 @@ def _warn_vote(course: Course) -> Iterator[Notice]:
         action = _see(course, "Delegate", course.command)
         yield Notice(Kind.DELEGATION, WARNING, cluster_id, text, action, deadline=begins, key=key)
     text = f"Holders vote from {utc(begins)} to {utc(ends)} on: {_subject(course)}"
-    action = _see(course, "See the proposal, and vote")
+    action = _see(course, "Open the vote")
     yield Notice(Kind.VOTE, WARNING, cluster_id, text, action, deadline=ends, key=key)
 
 

@@ -12,7 +12,7 @@ from typing import Final, Literal
 
 from rackstream.chain.plan import Party
 from rackstream.domain.attestation.promise import Level
-from rackstream.domain.formatting import dollars, mid_sentence, utc
+from rackstream.domain.formatting import mid_sentence, utc, whole_dollars
 from rackstream.domain.revenue.income_check import IncomeCheck, Result
 from rackstream.domain.revenue.ledger.status import IncomeStatus, State
 from rackstream.domain.terms import OrderTerm, grave_risk, ordinary_risk, protection
@@ -150,7 +150,7 @@ def assess_rank(loans: LoansReading | None, party: Party, *, has_tranches: bool)
         return Protection("rank", Standing.PROTECTED, "Paid before owners", text)
     text = "A default can force a sale."
     if loans and loans.financing.debt_usd6:
-        title = f"Lenders are paid {dollars(loans.financing.debt_usd6, decimals=0)} first"
+        title = f"Lenders are paid {whole_dollars(loans.financing.debt_usd6)} first"
     elif loans and loans.loans and not loans.financing.lent_usd6:
         title = "Lenders may be paid first"
     elif has_tranches and not loans:

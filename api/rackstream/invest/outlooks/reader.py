@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block, ClusterStatus
-from rackstream.domain.formatting import UNIT, dollars, month_starts, price, utc
+from rackstream.domain.formatting import UNIT, dollars, month_starts, price, utc, whole_dollars
 from rackstream.domain.leases.gpu_lease import GpuLease
 from rackstream.domain.revenue.balance_sheet import AccruedIncome, BalanceSheet
 from rackstream.domain.revenue.income_check import IncomeCheck
@@ -324,7 +324,7 @@ def _outlook(
     if related_usd6 := payers.income.related_usd6:
         notes.append(f"{dollars(related_usd6)} from related parties is left out.")
     if owed := sum(debt.owed_usd6 for debt in deal.debts):
-        about = dollars(owed, decimals=0)
+        about = whole_dollars(owed)
         notes.append(f"Loans of about {about}, drawn or planned, are paid first.")
     if not ask_usd6:
         notes.append(f"Too few shares are for sale to give a price, so it is {source}.")

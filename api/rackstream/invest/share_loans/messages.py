@@ -222,7 +222,7 @@ def describe_event(event: DecodedEvent) -> str | None:
 
 
 def _repaid(f: Mapping[str, Any]) -> str:
-    rest = f"{price(f['debtUsd6'])} are left" if f["debtUsd6"] else "The loan is repaid"
+    rest = f"{at_least(f['debtUsd6'])} are left" if f["debtUsd6"] else "The loan is repaid"
     return (
         f"{_SOURCES[f['source']]} {price(f['interestUsd6'])} of interest and"
         f" {price(f['principalUsd6'])} of principal. {rest}."

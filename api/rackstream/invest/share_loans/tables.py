@@ -62,7 +62,7 @@ def loans_table(cluster_id: int, positions: Sequence[LoanPosition]) -> Table:
         table.add_row(
             position.history.id.borrower,
             position.history.lender,
-            price(position.debt_usd6),
+            at_least(position.debt_usd6),
             cover_cell(position.cover_usd6, position.debt_usd6),
             shares(position.shares),
             rate(position.stored.rate_bps),
@@ -97,7 +97,7 @@ def loan_table(position: LoanPosition) -> Table:
     table = facts_of(f"Loan of {loan.id.borrower} in cluster {loan.id.cluster_id}")
     for row in (
         ("state", describe_phase(position)),
-        ("debt", price(position.debt_usd6)),
+        ("debt", at_least(position.debt_usd6)),
         ("cover", cover_cell(position.cover_usd6, position.debt_usd6)),
         ("borrowed", f"{price(loan.borrowed_usd6)} at {utc(loan.borrowed_at)}"),
         ("interest paid", price(loan.interest_paid_usd6)),

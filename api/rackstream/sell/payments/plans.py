@@ -60,10 +60,13 @@ async def _deposit(platform: Platform, sender: Address, usd6: int, payer: Addres
 async def request_withdrawal(platform: Platform, sender: Address, usd6: int) -> Plan:
     """Plan a withdrawal request, which replaces any earlier one. An amount of 0 only cancels."""
     payments = platform.get(InferencePayments)
+    requested = (await payments.account(sender)).requested_usd6
+    if not (usd6 or requested):
+        return Plan(note="You have no withdrawal to cancel.")
     if not usd6:
         return Plan.of(payments.step("requestWithdrawal", 0, text="Cancel your withdrawal."))
     terms = [await _withdrawal_rule(payments), "Until then, gateways can collect from this money."]
-    if requested := (await payments.account(sender)).requested_usd6:
+    if requested:
         terms.append(f"This replaces your request for {price(requested)}; the wait starts again.")
     text = f"Request a withdrawal of {price(usd6)}."
     return Plan.of(payments.step("requestWithdrawal", usd6, text=text), terms=terms)

@@ -191,6 +191,13 @@ def test_propose__after_a_failed_vote__can_be_repeated(terminal, trustee, custom
     assert proposal_in(terminal.ok(line, trustee)) != first
 
 
+def test_propose__another_proposer_has_the_same_open__warns(terminal, holder, trustee, customer):
+    line = f"vote propose 1 --operator {customer}"
+    proposal = proposal_in(terminal.ok(line, holder))
+    review = terminal.run(f"{line} --dry-run", trustee)
+    assert f"Proposal {proposal} is open for the same change" in review.stdout + review.stderr
+
+
 def test_propose__text_at_and_above_the_limit__only_the_first_is_accepted(terminal, trustee):
     line = f"vote propose 1 --sponsor {trustee} --dry-run --text {'a' * plans.MAX_TEXT}"
 

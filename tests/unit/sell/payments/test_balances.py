@@ -95,7 +95,9 @@ def test_withdraw__requested_a_day_before__is_paid(collecting_gateway, record, t
     assert terminal.json("payment withdraw", customer)["amountUsd6"] == str(3 * USD)
 
     # A request for $0 is a cancellation, so it has no due date.
+    terminal.ok("payment request-withdrawal 1", customer)
     assert terminal.json("payment request-withdrawal 0", customer)["withdrawableAt"] == 0
+    assert "no withdrawal to cancel" in terminal.ok("payment request-withdrawal 0", customer)
 
 
 def test_balance__request_not_completed_in_time__says_that_it_lapsed(

@@ -68,9 +68,9 @@ async def request_withdrawal(run: Run, usd6: int) -> None:
     from rackstream.sell.payments import plans
 
     sent = await run.send(await plans.request_withdrawal(run.platform, run.address, usd6))
-    (event,) = sent.events(run.platform.contract("InferencePayments"), "WithdrawalRequested")
-    due_at = event.fields["withdrawableAt"]
-    text = f"withdrawal requested; possible from {utc(due_at)}" if due_at else "request cancelled"
+    events = sent.events(run.platform.contract("InferencePayments"), "WithdrawalRequested")
+    due_at = next((event.fields["withdrawableAt"] for event in events), 0)
+    text = f"withdrawal requested; possible from {utc(due_at)}" if due_at else "no request is open"
     run.say(text, requestedUsd6=usd6, withdrawableAt=due_at)
     if due_at:
         run.warn("Then run `rackstream payment withdraw` with this account, within a day.")
