@@ -20,8 +20,8 @@ from rackstream.own.shares.lost_payees import names_of, require_safe_payee
 from rackstream.sell.prepayments.messages import describe_for_bidder
 
 _BINDING: Final = (
-    "You pay the whole bid now, and cannot take it back while it leads. You can withdraw it if you"
-    " are outbid, or if the auction is not closed in time, at the latest 18 days after its end."
+    "You pay the whole bid now. You can withdraw it only if you are outbid, or if the auction is"
+    " not closed in time, at most 18 days after its end."
 )
 _ENFORCED: Final = standing(
     "Once no loan is in default, anybody can end the auction without a sale."
