@@ -42,7 +42,7 @@ class Operator:
                 return
             self.stops.append(month)
             error = " ".join(result.stderr.partition("Error")[2].split())
-            if "--source NAME" in error:
+            if "--source NAME" in error and book != "bank":
                 self.named_books.add(book)
             else:
                 answers += self.answers(error, book)

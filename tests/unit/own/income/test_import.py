@@ -82,6 +82,17 @@ def test_import__a_second_source__stops_until_each_payer_has_a_saved_answer(run_
     assert run_import(january.replace("01-30", "02-27"), "--yes").paid_usd == 7
 
 
+def test_import__a_row_is_left_out__is_saved_only_as_an_answer(run_import):
+    run_import("2026-01-02,20,\n")
+    text = "2026-01-02,20,\n2026-01-03,7,\n"
+    other = "--source other --separate-income"
+    assert "add --not-income 2026-01-02/20.00/1" in run_import(text, other).output
+
+    run_import(text, f"{other} --not-income 2026-01-02/20.00/1 --not-income 2026-01-03/7.00/1")
+
+    assert run_import(text, "--source other").paid_usd == 7
+
+
 def test_import__at_a_terminal__asks_once_about_a_column_and_a_payer(run_import, monkeypatch):
     run_import("2026-01-01,90,INV-2\n")
     january = "Date,Amount,Description,Hall\n2026-01-30,9,KELVAN,A\n2026-01-30,7,BRUMIR,B\n"

@@ -67,7 +67,7 @@ class _Rules:
         self._ledger = ledger
         self._answers = answers
         self._due = Due()
-        self._rows = find_rows([*lines, *summary.other_rows], source, ledger)
+        self._rows = find_rows([*lines, *summary.other_rows, *summary.declined], source, ledger)
         listed = {entry for row in self._rows for entry in row.past}
         self._unlisted = dict.fromkeys(entry for entry in ledger.entries if entry not in listed)
         self._doubts = Doubts(
@@ -94,9 +94,12 @@ class _Rules:
         due = self._due
         self._require_same_account()
         settled = net_of_credits(self._rows, self._doubts.last_old_day)
+        declined = set(self._summary.declined)
         for row in self._rows:
             line = row.line
-            if line in settled or (line.whole and self._ledger.of_rows(row_ids(line.whole))):
+            if line in declined:
+                self._save_no(row)
+            elif line in settled or (line.whole and self._ledger.of_rows(row_ids(line.whole))):
                 due.paid += 1
                 due.paid_usd6 += max(line.usd6, 0)
             elif row.past:
@@ -213,6 +216,11 @@ class _Rules:
             if answers[-1] is False:
                 return False
         return all(answers)
+
+    def _save_no(self, row: Row) -> None:
+        """Leaving a row out is an answer if the row would ask, and otherwise only a filter."""
+        if not row.past:
+            self._is_unpaid(row)
 
     def _is_other_money(self, row: Row) -> bool | None:
         line = row.line
