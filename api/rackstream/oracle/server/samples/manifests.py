@@ -101,7 +101,7 @@ class Manifests:
             Incoherent: The manifest names another cluster, or its root is not on chain.
             InvalidInput: The manifest is invalid; see `GpuSet.from_manifest`.
         """
-        roots = await self.roots(cluster_id)
+        roots = await self._roots_for_upload(cluster_id)
         async with self._assembling:
             gpus = await asyncio.to_thread(GpuSet.from_manifest, manifest)
             _require_cluster(gpus.cluster_id, cluster_id)
@@ -110,7 +110,7 @@ class Manifests:
 
     async def put_page(self, cluster_id: ClusterId, body: bytes) -> bool:
         """Verify and add a page. Return whether the manifest is complete. Raises like `put`."""
-        roots = await self.roots(cluster_id)
+        roots = await self._roots_for_upload(cluster_id)
         page = await asyncio.to_thread(ProvenPage.parse, body)
         _require_cluster(page.cluster_id, cluster_id)
         root = next((root for root in roots if verify_proof(root, page.node, page.proof)), None)
@@ -131,7 +131,7 @@ class Manifests:
     async def put_difference(self, cluster_id: ClusterId, body: bytes) -> tuple[Digest, int]:
         """Store a manifest that is sent as its changes to a base manifest. Raises the errors of
         `put`. Also raises GpuSetUnknown or NotFound if the base is unknown or does not fit."""
-        roots = await self.roots(cluster_id)
+        roots = await self._roots_for_upload(cluster_id)
         difference = await asyncio.to_thread(Difference.parse, body)
         _require_cluster(difference.cluster_id, cluster_id)
         _require_root(difference.root, roots)
@@ -296,14 +296,18 @@ class Manifests:
         roots = [await self.root_at(cluster_id, None)]
         # The newest specification is scheduled, or in force. Asking for the scheduled one would
         # miss a change that has just begun on a chain whose clock is ahead of this one.
-        # It is not cached, because an upload follows its transaction at once.
-        newest, _ = await self._watch.registry.spec_at(cluster_id, UINT32_MAX)
-        roots.append(Digest(newest.gpu_set_root))
+        roots.append(await self.root_at(cluster_id, Epoch(UINT32_MAX)))
         next_epoch = self._watch.snapshot.next_epochs.get(cluster_id)
         if next_epoch is not None:
             # The next epoch to report may still need the set from before the last change.
             roots.append(await self.root_at(cluster_id, next_epoch))
         return list(dict.fromkeys(roots))
+
+    async def _roots_for_upload(self, cluster_id: ClusterId) -> list[Digest]:
+        """An upload follows its transaction at once, so the watched block can be too old."""
+        roots = await self.roots(cluster_id)
+        newest, _ = await self._watch.registry.spec_at(cluster_id, UINT32_MAX)
+        return list(dict.fromkeys([*roots, Digest(newest.gpu_set_root)]))
 
 
 def _require_cluster(named: ClusterId, cluster_id: ClusterId) -> None:
