@@ -45,6 +45,9 @@ CHANGED_GPUS = GpuSet(
 
 class Chain:
     snapshot = SimpleNamespace(next_epochs={})
+    registry = SimpleNamespace(
+        spec_at=AsyncMock(return_value=(SimpleNamespace(gpu_set_root=CHANGED_GPUS.root), 5))
+    )
 
     async def spec(self, cluster_id, epoch):
         return SimpleNamespace(gpu_set_root=GPUS.root if epoch < 5 else CHANGED_GPUS.root)
