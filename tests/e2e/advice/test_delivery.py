@@ -202,7 +202,7 @@ def test_advice__failed_delivery__is_a_loss_until_the_supplier_returns_it(story)
 @pytest.mark.usefixtures("offered")
 def test_advice__too_few_subscriptions__tells_the_sponsor_before_and_after(story):
     story.stage("the offering is open", is_healthy=True)
-    assert story.notice(SMALL_HOLDER, "withdrawal").action == "Withdraw the subscription"
+    assert story.notice(SMALL_HOLDER, "withdrawal").action == "Withdraw"
     story.skip_to(story.notice(SPONSOR, "undersubscribed").deadline - DAY)
     assert "Subscribe to 1 share" in story.review("offering subscribe 1 --shares 1", HOLDER)
 

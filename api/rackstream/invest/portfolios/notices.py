@@ -258,13 +258,9 @@ def _warn_withdrawals(account: AccountReading) -> Iterator[Notice]:
         if row.can_withdraw:
             cluster_id = row.reading.cluster_id
             ends = row.offering.withdraw_until
-            text = (
-                f"You can withdraw your subscription of {dollars(row.paid_usd6)} until {utc(ends)}."
-            )
+            text = f"Your subscribed {dollars(row.paid_usd6)} is refundable until {utc(ends)}."
             path = f"/portfolio/{account.owner}#subscription{cluster_id}"
-            action = Action(
-                "Withdraw the subscription", path, f"rackstream offering unsubscribe {cluster_id}"
-            )
+            action = Action("Withdraw", path, f"rackstream offering unsubscribe {cluster_id}")
             yield Notice(Kind.WITHDRAWAL, INFO, cluster_id, text, action, deadline=ends)
 
 

@@ -40,7 +40,9 @@ def totals_table(totals: Day, income_label: str = "income", earlier_costs_usd6: 
     steps = {"− running costs": totals.operator_usd6 - earlier_costs_usd6}
     if earlier_costs_usd6:
         steps["− costs of earlier hours"] = earlier_costs_usd6
-    steps |= {"− lenders": totals.lenders_usd6, "− reserve": totals.reserve_usd6}
+    if totals.lenders_usd6:
+        steps["− lenders"] = totals.lenders_usd6
+    steps["− reserve"] = totals.reserve_usd6
     if rest_usd6 := rounding_down([*steps.values(), totals.holders_usd6]):
         steps["− rounding"] = rest_usd6
     steps["= holders"] = totals.holders_usd6
