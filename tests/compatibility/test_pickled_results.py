@@ -3,13 +3,21 @@
 import lzma
 import pickle
 import re
+from decimal import Decimal
 
+import pytest
 from pydantic import BaseModel
 
 from tests.architecture.tree import ROOT
 from tests.compatibility.stored import RELEASES
 
-DOLLARS = re.compile(r"\$[\d,.]*\d")
+DOLLARS = re.compile(r"\$([\d,.]*\d)")
+
+
+def amounts_in(text):
+    """0.15.0 moved a cent between the amounts of a table, where there is now a line "rounding"."""
+    found = DOLLARS.findall(re.sub(r"− rounding.*", "", text))
+    return [Decimal(amount.replace(",", "")) for amount in found]
 
 
 def changelogs_unpickler():
@@ -26,7 +34,8 @@ def test_pickle__of_0_15_0__loads_whole_and_can_be_saved_again():
 
     assert {"deal", "outcome", "portfolio", "simulate"} <= results.keys()
     for result, printed in results.values():
-        assert DOLLARS.findall(str(result)) == DOLLARS.findall(printed)
+        moved = Decimal("0.01") if "− rounding" in str(result) else 0
+        assert amounts_in(str(result)) == pytest.approx(amounts_in(printed), rel=0, abs=moved)
         assert pickle.loads(pickle.dumps(result)) == result
         if isinstance(result, BaseModel):
             assert result.model_dump().keys() >= type(result).model_fields.keys()
