@@ -91,5 +91,5 @@ def _schedule_table(title: str, service: DebtService) -> Table:
     table = table_of(title, "until")
     numbers(table, "scheduled payment", "principal left")
     for part in service.instalments():
-        table.add_row(utc(part.due_at), money(part.amount_usd6), money(part.left_usd6))
+        table.add_row(utc(part.due_at), at_least(part.amount_usd6), at_least(part.left_usd6))
     return table

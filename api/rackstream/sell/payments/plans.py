@@ -21,7 +21,7 @@ from rackstream.domain.types import ZERO_DIGEST, Address
 from rackstream.oracle.audit.stuck_payments import StuckPayment
 from rackstream.own.shares.lost_payees import require_reachable
 from rackstream.sell.payments.messages import royalty
-from rackstream.sell.payments.reader import Sweep, read_model, read_sessions
+from rackstream.sell.payments.reader import Sweep, read_balance, read_model, read_sessions
 
 _SLOW_CLOCK_SECONDS: Final = 60
 _STATED: Final = {"files", "revision", "licence", "trainingData", "evaluations"}
@@ -61,7 +61,7 @@ async def request_withdrawal(platform: Platform, sender: Address, usd6: int) -> 
     """Plan a withdrawal request, which replaces any earlier one. An amount of 0 only cancels."""
     payments = platform.get(InferencePayments)
     requested = (await payments.account(sender)).requested_usd6
-    if not (usd6 or requested):
+    if not (usd6 or requested or (await read_balance(platform, sender)).lapsed_at):
         return Plan(note="You have no withdrawal to cancel.")
     if not usd6:
         return Plan.of(payments.step("requestWithdrawal", 0, text="Cancel your withdrawal."))

@@ -13,7 +13,7 @@ from rackstream.chain.client import ChainClient
 from rackstream.console.investor_verbs import InvestorConsole
 from rackstream.console.one_line_errors import VerbFailed
 from rackstream.domain.errors import ContractReverted
-from rackstream.domain.formatting import CENT, dollars, price, utc
+from rackstream.domain.formatting import ceil_cent, dollars, price, utc
 from rackstream.domain.revenue.repayment_tables import level_payments
 from rackstream.finance.loans.reader import loans as loan_reader
 from rackstream.kit.cli.run import Run
@@ -380,7 +380,7 @@ async def test_view__in_arrears__page_rest_and_command_agree(lent, record, termi
     scheduled = dollars_after("the scheduled payment of", page)
     arrears = dollars_after("plus", page)
     second_payment = rest["loans"][0]["schedule"][1]
-    assert scheduled == int(second_payment["amountUsd6"]) // CENT * CENT
+    assert scheduled == ceil_cent(int(second_payment["amountUsd6"]))
     assert dollars(scheduled) in table
     assert f"{dollars(scheduled + arrears)} is still to be paid" in page
 

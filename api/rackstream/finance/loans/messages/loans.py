@@ -6,9 +6,9 @@ from typing import Final
 
 from rackstream.chain.contracts import ZERO_ADDRESS, DecodedEvent
 from rackstream.domain.formatting import (
-    CENT,
     UNIT,
     at_least,
+    ceil_cent,
     cents,
     counted,
     dollars,
@@ -76,8 +76,8 @@ class LoanPage:
         at = self.reading.next_due_at
         scheduled = next((part.amount_usd6 for part in self.instalments if part.due_at == at), 0)
         # Compute in cents, so that the amounts in the sentence add up.
-        difference = (due // CENT - scheduled // CENT) * CENT
-        text = f"the scheduled payment of {dollars(scheduled)}"
+        difference = ceil_cent(due) - ceil_cent(scheduled)
+        text = f"the scheduled payment of {at_least(scheduled)}"
         if difference > 0:
             has_begun = self.now >= self.reading.state.starts_at
             origin = "left from earlier" if has_begun else "of interest until repayment begins"
