@@ -33,7 +33,7 @@ class Reading(NamedTuple):
 
 def emit(node, address, name, field):
     call = {"from": node.rpc("eth_accounts")[0], "to": address, "data": "0x" + (name + field).hex()}
-    node.rpc("eth_sendTransaction", call)
+    node.rpc("eth_sendTransactionSync", call)
 
 
 def mine(node, blocks):
