@@ -56,7 +56,7 @@ def reconciliation(sales: Sales) -> list[tuple[str, int]]:
     return [
         ("Sold", sales.income_usd6),
         *((label, usd6) for label, usd6 in differences if usd6),
-        ("Received on chain", sales.received_usd6),
+        ("Received for these days", sales.received_usd6),
     ]
 
 

@@ -66,6 +66,12 @@ class LoanPage:
         return LIMITS[self.reading.limit]
 
     @property
+    def obstacle(self) -> str:
+        """Why nothing can be lent, unless the loan is complete or its lending has ended."""
+        is_complete = self.reading.limit in (LendingLimit.PRINCIPAL, LendingLimit.REFINANCED_DEBT)
+        return self.limit if self.is_lendable and not is_complete else ""
+
+    @property
     def instalments(self) -> tuple[Instalment, ...]:
         return self.reading.service.instalments() if self.reading.service.lent_usd6 else ()
 
