@@ -103,7 +103,7 @@ async def test_cluster__live_one__shows_income_and_uptime_as_on_chain(browser, m
     # 28,100 of 28,800 GPU-seconds were available.
     assert "97.56%" in answer.text
     tenths = market.scenario.system.oracle.reading(1).billableGpuSeconds * 10 // 3_600
-    assert f"<dt>Paid for</dt><dd>{tenths / 10}<small>GPU-hours" in answer.text
+    assert f"<dt>Billable</dt><dd>{tenths / 10}<small>GPU-hours" in answer.text
 
 
 async def test_pages__name_with_markup__is_escaped(browser, market):

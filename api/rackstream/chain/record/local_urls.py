@@ -27,6 +27,11 @@ class LocalUrls:
     command: str
     gateway: str | None = None
 
+    @property
+    def has_simulated_gpus(self) -> bool:
+        """The GPUs of `up` report every hour, also those that the clock skips."""
+        return self.command.startswith("rackstream up")
+
 
 def save(records: Path, urls: LocalUrls) -> None:
     write_atomically(records / FILE_NAME, json.dumps(asdict(urls), indent=2).encode())

@@ -141,7 +141,7 @@ class Sale:
     @property
     def cause(self) -> str:
         """Why a sold cluster was sold, as words to follow "sold"."""
-        return "after a loan default" if self.was_forced else "by agreement"
+        return "after a loan default" if self.was_forced else "in a voluntary auction"
 
     @property
     def floor_usd6(self) -> int:

@@ -9,6 +9,7 @@ from typing import Final
 from rackstream.chain.contracts import ZERO_ADDRESS
 from rackstream.chain.plan import NEXT_BLOCK, Plan, Step
 from rackstream.chain.platform import Platform
+from rackstream.chain.views import ClusterStatus
 from rackstream.domain.errors import Conflict, ContractReverted, InvalidInput
 from rackstream.domain.formatting import share_count, shares, utc
 from rackstream.domain.signing.codec import reference_of
@@ -138,6 +139,8 @@ async def propose(
     risks = await reader.risks(seat, decisions, block)
     if too_late := describe_late_vote(await reader.limit(decisions, block), block.time):
         risks.append(too_late)
+    if (await platform.cluster(cluster_id)).status is ClusterStatus.RETIRED:
+        risks.append("The cluster is retired. It needs no operator, and earns nothing more.")
     if equal:
         risks.append(
             f"Proposal {short_id(equal[0].id)} is open for the same change. A second one can split"

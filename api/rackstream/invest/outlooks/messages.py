@@ -107,15 +107,16 @@ def payer_rows(found: Prospects) -> list[tuple[str, str, str]]:
     outside = "reported by the operator"
     if income.covered_gpu_seconds:
         outside += (
-            f": {dollars(income.covered_usd6)} is for {_hours(income.covered_gpu_seconds)} busy"
-            f" GPU-hours of this period, {_cents(income.outside_per_busy_hour_usd6)} each"
+            f"; {dollars(income.covered_usd6)}, whenever it arrived, is for"
+            f" {_hours(income.covered_gpu_seconds)} busy GPU-hours of this period,"
+            f" {_cents(income.outside_per_busy_hour_usd6)} each"
         )
     elif income.outside_usd6:
         outside += "; none of it is for busy hours of this period"
     largest = ""
     if income.payers:
         largest = f"the largest brings {income.largest_bps // 100} % of what they paid"
-    rent_note = "without related parties"
+    rent_note = "in the period that the outlook is based on, without related parties"
     if found.outlook.is_rough:
         rent_note = f"a rough estimate, {rent_note}"
     booked = f"until {utc(until)}" if until else "no lease is booked ahead"

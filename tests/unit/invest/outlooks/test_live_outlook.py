@@ -85,7 +85,7 @@ async def test_payers__page_rest_and_command__agree_and_follow_new_blocks(
     assert payers["payers"] == 2
     assert payers["offices"]["operator"] == [operator.address]
     assert "Related parties $6.00" in page
-    assert "$48.00 reported by the operator: $2.00 is for 1.0 busy GPU-hours" in page
+    assert "$48.00 reported by the operator; $2.00, whenever it arrived, is for 1.0 busy" in page
 
     # `yearly` rounds down to 10 bps, so adding 5 rounds to the nearest, as the page does.
     assert " ".join(yearly(case["returnBps"] + 5) for case in outlook["cases"]) in page
