@@ -15,7 +15,7 @@ from rackstream.base.keys import WELL_KNOWN_ACCOUNTS
 from rackstream.domain.errors import InvalidInput
 from rackstream.library.shortcuts.financing import Financing
 from rackstream.library.shortcuts.role_play import StandIn
-from tests.e2e.test_deal import refusal
+from tests.e2e.test_deal import START, refusal
 from tests.e2e.test_simulate import run
 from tests.support.features.deal_files import EXAMPLES, write_80_percent_debt, write_deal
 
@@ -28,7 +28,7 @@ DEALS = int(os.environ.get("RACKSTREAM_DEALS", "1"))
 
 @pytest.fixture(scope="module")
 def shared_platform():
-    with rackstream.local(quiet=True, long_run=True) as platform:
+    with rackstream.local(quiet=True, long_run=True, start=START) as platform:
         yield platform
 
 

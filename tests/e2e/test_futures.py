@@ -26,6 +26,7 @@ from tests.e2e.test_deal import (
     CAROL,
     DAN,
     FUND,
+    START,
     USD,
     assert_flows_explain_wallets_and_rates,
     create,
@@ -39,7 +40,7 @@ CLAIMABLE = Path(__file__).with_name("claimable.mjs")
 
 @pytest.fixture(scope="module")
 def shared_platform():
-    with rackstream.local(quiet=True, long_run=True) as platform:
+    with rackstream.local(quiet=True, long_run=True, start=START) as platform:
         yield platform
 
 
