@@ -199,17 +199,20 @@ class Providers:
 
     # -- requests ---------------------------------------------------------------------------------
 
-    async def request(self, method: str, parameters: Sequence[object]) -> Any:
+    async def request(
+        self, method: str, parameters: Sequence[object], *, block: int | str = "latest"
+    ) -> Any:
         """Send a JSON-RPC request to the first node that works.
 
-        The request must be safe to repeat.
+        The request must be safe to repeat. If it names a block's number, pass that as `block`: a
+        node that lags is then waited for.
 
         Raises:
             ContractReverted, NodeRefused: The response is an error.
             ChainUnavailable, ChainTimeout, ChainRateLimited, WrongChain: No node returned a valid
                 response.
         """
-        return await self._read(method, parameters, lambda result: result)
+        return await self._read_block(block, method, parameters, lambda result: result)
 
     async def _read[Result](
         self, method: str, parameters: Sequence[object], read: Callable[[Any], Result]

@@ -141,8 +141,8 @@ class AccountSigner:
             )
         if not receipt.succeeded:
             # The state has changed since the estimate. Repeat the call to get the reason.
-            call = self._call(submission.step)
-            await client.request("eth_call", [call, hex(receipt.block_number)])
+            block = receipt.block_number
+            await client.request("eth_call", [self._call(submission.step), hex(block)], block=block)
             tx_hash = to_hex(receipt.tx_hash)
             raise ChainError(f"transaction {tx_hash} failed on chain", value=tx_hash)
         return receipt

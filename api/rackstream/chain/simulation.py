@@ -4,11 +4,23 @@ from collections.abc import Sequence
 from itertools import takewhile
 
 from rackstream.chain.abi import decode_revert
-from rackstream.chain.plan import NEXT_BLOCK, Step, first_batch
+from rackstream.chain.plan import NEXT_BLOCK, Plan, Step, first_batch
 from rackstream.chain.platform import Platform
 from rackstream.domain.errors import ChainUnavailable, ContractReverted, NodeRefused
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.types import Address
+
+
+async def simulate_plan(platform: Platform, plan: Plan, sender: Address) -> None:
+    """Simulate a plan's steps. If it repeats an order, a revert names that order, which may be its
+    cause: otherwise the user would think that both had failed."""
+    try:
+        await simulate(platform, plan.steps, sender)
+    except ContractReverted as revert:
+        if plan.done_before is None:
+            raise
+        cause = ". ".join(filter(None, (revert.cause, plan.done_before.removesuffix("."))))
+        raise ContractReverted(revert.name, revert.arguments, cause) from None
 
 
 async def simulate(platform: Platform, steps: Sequence[Step], sender: Address) -> None:
@@ -56,7 +68,9 @@ async def _first_failure(
     }
     try:
         (simulated,) = await platform.client.request(
-            "eth_simulateV1", [{"blockStateCalls": [block]}, hex(newest.number)]
+            "eth_simulateV1",
+            [{"blockStateCalls": [block]}, hex(newest.number)],
+            block=newest.number,
         )
     except NodeRefused, ChainUnavailable:
         # Providers reject an unknown method with a JSON-RPC error or with an HTTP status.

@@ -38,8 +38,7 @@ async def read_creations(platform: Platform) -> tuple[list[Creation], list[str]]
     skipped = []
     async for name, address, block, tx_hash in _contracts(platform):
         # Nodes keep old blocks longer than their index of transactions.
-        whole = await platform.client.request("eth_getBlockByNumber", [hex(block), True])
-        transactions = whole["transactions"] if whole else []
+        transactions = await platform.client.transactions_in(block) or []
         code = next((sent["input"] for sent in transactions if sent["hash"] == tx_hash), "")
         for release in dict.fromkeys(
             [*contract_releases.finished(), contract_releases.newest_name()]

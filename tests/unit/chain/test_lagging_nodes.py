@@ -2,12 +2,16 @@
 
 import itertools
 import time
+from dataclasses import replace
+from unittest.mock import AsyncMock
 
 import pytest
 
 from rackstream.chain.batches import BatchingClient
 from rackstream.chain.client import ChainClient
-from rackstream.domain.errors import BlockMissing
+from rackstream.chain.plan import Step
+from rackstream.chain.signer import AccountSigner, Submission
+from rackstream.domain.errors import BlockMissing, ContractReverted
 from rackstream.domain.types import Address
 from tests.support.chain.lagging import Lagging, relayed
 from tests.support.chain.own_node import Node
@@ -17,6 +21,7 @@ UNKNOWN_TX_HASH = bytes(32)
 SENDER = Address("0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266")
 # Returns its own balance, and reverts while it has none, unless it is being paid.
 PURSE = Address("0x00000000000000000000000000000000000000E0")
+EMPTY_PURSE = Address("0x00000000000000000000000000000000000000E1")
 PURSE_CODE = "0x476007575f5ffd5b475f5260205ff3"
 
 
@@ -31,6 +36,7 @@ def node_and_payment():
     node = Node()
     node.start(CHAIN_ID)
     node.rpc("anvil_setCode", PURSE, PURSE_CODE)
+    node.rpc("anvil_setCode", EMPTY_PURSE, PURSE_CODE)
     node.rpc("evm_mine")
     tx_hash = node.rpc("eth_sendTransaction", {"from": SENDER, "to": PURSE, "value": "0x5"})
     while node.rpc("eth_getTransactionReceipt", tx_hash) is None:
@@ -123,3 +129,16 @@ async def test_call__first_node_lacks_the_block__asks_the_second(node_and_paymen
     assert await client.balance_of(PURSE) == 5
     assert client.node.url == relay.url
     await client.close()
+
+
+async def test_wait__failed_and_the_node_lacks_its_block__gives_the_contracts_reason(
+    client, relay, tx_hash
+):
+    """A keeper has sent the step first. The call that finds the reason meets a lagging node."""
+    failed = replace(await client.receipt(tx_hash), succeeded=False)
+    signer = AccountSigner(SENDER)
+    signer.receipt_within = AsyncMock(return_value=failed)
+    relay.behaviour = Lagging(lags=[1] * 3)
+
+    with pytest.raises(ContractReverted):
+        await signer.wait(client, Submission(Step(EMPTY_PURSE, b"", "Read."), transaction=None))

@@ -10,7 +10,7 @@ from uuid import NAMESPACE_URL, uuid5
 from fastapi import Query, Request, Response
 from starlette.exceptions import HTTPException
 
-from rackstream.chain.simulation import simulate
+from rackstream.chain.simulation import simulate_plan
 from rackstream.domain.errors import Conflict, InvalidInput, NotFound
 from rackstream.domain.formatting import short
 from rackstream.domain.signing.codec import parse_address
@@ -126,7 +126,7 @@ async def get_purchase(
     if not shown:
         raise TradeRefused("Make a plan first. There is no planned purchase to carry out.")
     plan = await _planner(site).resume(purchase, shown, made)
-    await simulate(site.platform, plan.steps, buyer)
+    await simulate_plan(site.platform, plan, buyer)
     # A batch makes all trades at once.
     return await next_step(request, replace(plan, later=()) if is_batch(request) else plan)
 

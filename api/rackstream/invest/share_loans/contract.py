@@ -5,7 +5,7 @@ from typing import Final, NamedTuple
 
 from rackstream.chain.contracts import ZERO_ADDRESS, At, Contract
 from rackstream.domain.formatting import UNIT
-from rackstream.domain.types import Address, ClusterId
+from rackstream.domain.types import DAY_SECONDS, Address, ClusterId
 
 START_MULTIPLE: Final = 6
 """An auction's starting price per share is this many times the loan's limit per share."""
@@ -73,6 +73,10 @@ class StoredShareLoan(NamedTuple):
     ask_usd6_per_share: int
     ask_until: int
     asker: Address
+
+    def interest_up(self, seconds: int) -> int:
+        """Compute the most that the debt can grow in this time, in 10⁻⁶ dollars."""
+        return -(-self.principal_usd6 * self.rate_bps * seconds // (10_000 * 365 * DAY_SECONDS))
 
     def is_worth_lowering_to(self, price_usd6: int) -> bool:
         """At its floor, an auction's price follows the debt. A step of some cents is no use."""

@@ -10,7 +10,7 @@ from typing import Final, Literal
 from fastapi import Request, Response
 
 from rackstream.chain.plan import Plan
-from rackstream.chain.simulation import simulate
+from rackstream.chain.simulation import simulate_plan
 from rackstream.domain.amounts import names_dollars, names_shares
 from rackstream.domain.formatting import UNIT
 from rackstream.domain.signing.codec import parse_address
@@ -112,7 +112,7 @@ async def plan_ticket(request: Request) -> tuple[Plan, list[Take]]:
         plan, left = await planner.order(taker, parse_order(request), replaces=replaces)
     if replaces:
         plan = await planner.after_cancelling(taker, replaces, plan)
-    await simulate(site_of(request).platform, plan.steps, taker)
+    await simulate_plan(site_of(request).platform, plan, taker)
     return plan, left
 
 

@@ -20,7 +20,7 @@ from rackstream.chain.explain import explain
 from rackstream.chain.networks import coin_of, network_name
 from rackstream.chain.plan import Plan, Step
 from rackstream.chain.platform import Platform
-from rackstream.chain.simulation import simulate
+from rackstream.chain.simulation import simulate_plan
 from rackstream.chain.transactions import gas_limit_of
 from rackstream.domain.errors import (
     ChainError,
@@ -223,7 +223,7 @@ async def simulated_plan(request: Request, planner: _Planner, *arguments: object
     platform = site_of(request).platform
     account = parse_address(request.path_params["address"], "address")
     plan = await planner(platform, account, *arguments)
-    await simulate(platform, plan.steps, account)
+    await simulate_plan(platform, plan, account)
     return plan
 
 

@@ -10,6 +10,7 @@ from ape import chain
 from rackstream.chain import deployments
 from rackstream.chain.client import ChainClient
 from rackstream.chain.deployments import PendingRecord
+from rackstream.chain.explain import explain
 from rackstream.chain.plan import Plan
 from rackstream.chain.record import recording
 from rackstream.chain.signer import NotMined
@@ -70,6 +71,17 @@ def test_send__gas_limit__has_a_margin_of_a_quarter(record, deployer, holder):
 
     sent = chain.provider.make_request("eth_getTransactionByHash", ["0x" + receipt.tx_hash.hex()])
     assert int(sent["gas"], 16) >= receipt.gas_used * 5 // 4
+
+
+def test_send_plan__repeat_that_would_fail__names_the_earlier_order(record, holder):
+    async def deposit_again(platform, _):
+        step = platform.contract("InferencePayments").step("deposit", 5, text="Deposit.")
+        return Plan.of(step, done_before="You have already deposited it.")
+
+    with pytest.raises(ContractReverted) as refusal:
+        record.send(holder, deposit_again)
+
+    assert explain(refusal.value).sentence.endswith(". You have already deposited it.")
 
 
 def test_send_plan__later_step_would_fail__not_even_the_approval_is_sent(record, holder):

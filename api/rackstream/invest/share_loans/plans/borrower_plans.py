@@ -5,11 +5,11 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from rackstream.chain.contracts import ClusterShare
-from rackstream.chain.plan import NEXT_BLOCK, Plan, Summary
+from rackstream.chain.plan import NEXT_BLOCK, SENDING_SECONDS, Plan, Summary
 from rackstream.chain.sending.repeats import once
 from rackstream.domain.errors import NotFound
 from rackstream.domain.formatting import UNIT, at_least, dollars, price, shares, utc
-from rackstream.domain.types import EPOCH_SECONDS, UINT64_MAX, Address
+from rackstream.domain.types import DAY_SECONDS, EPOCH_SECONDS, UINT64_MAX, Address
 from rackstream.finance.offerings.delivery_risks import read_share_warnings
 from rackstream.invest.notices.reader import NoticeReader
 from rackstream.invest.share_loans import messages as words
@@ -28,7 +28,6 @@ from rackstream.kit.review import Proceeds
 from rackstream.own.income.reader import newest_block
 from rackstream.own.shares.lost_payees import require_reachable
 
-_YEAR_BPS_DAYS: Final = 10_000 * 365
 _NO_COLLATERAL: Final = "ShareLoans_NoCollateral"
 _NOT_ADMITTED: Final = "ShareLoans_WalletNotAttested"
 _TOO_MANY_SHARES: Final = ("ERC20InsufficientAllowance", "ERC20InsufficientBalance")
@@ -109,8 +108,9 @@ async def _find_pledge(
     probe = terms, loan.borrower, UINT64_MAX, amount_usd6
     end = await context.simulate("borrow", *probe, until=(*_TOO_MANY_SHARES, _NOT_ADMITTED))
     debt = await context.contract.debt_usd6(loan, block=NEXT_BLOCK)
-    if amount_usd6 < debt:
-        raise ShareLoanRefused(words.describe_too_little(debt), limit=debt)
+    stored = await context.contract.loan_of(loan, block=NEXT_BLOCK)
+    if amount_usd6 < (least := debt + stored.interest_up(SENDING_SECONDS)):
+        raise ShareLoanRefused(words.describe_too_little(least), limit=least)
     await context.require_payable(terms.maker, context.account)
     if amount_usd6 > (funds := await context.reader.funds_of(terms.maker, NEXT_BLOCK)):
         raise ShareLoanRefused(
@@ -263,7 +263,7 @@ async def _plan_repayment(
     if amount_usd6 is None or amount_usd6 >= debt:
         # The contract takes only what is owed. Allow a day's interest in case mining is slow.
         due = debt
-        max_usd6 = debt + stored.principal_usd6 * stored.rate_bps // _YEAR_BPS_DAYS + 1
+        max_usd6 = debt + stored.interest_up(DAY_SECONDS)
         text = f"You repay the whole loan: {price(debt)}, and the interest until it is confirmed."
     else:
         require_ranges(ShareLoanRefused, ("amount", amount_usd6, 1, debt, price))
