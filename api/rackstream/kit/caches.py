@@ -114,23 +114,29 @@ class RecentCache[Key, Read]:
         self._seconds = seconds
         self._size = size
         self._results: dict[Key, tuple[float, Read]] = {}
-        self._reading: dict[Key, asyncio.Task[Read]] = {}
+        self._reading: dict[Key, tuple[float, asyncio.Task[Read]]] = {}
 
     async def get(self, key: Key) -> Read:
         kept = self._results.get(key)
-        age = math.inf if kept is None else asyncio.get_running_loop().time() - kept[0]
+        now = asyncio.get_running_loop().time()
+        age = math.inf if kept is None else now - kept[0]
         if age >= self._seconds and key not in self._reading:
-            task = self._reading[key] = asyncio.ensure_future(self._renew(key))
+            task = asyncio.ensure_future(self._renew(key))
+            self._reading[key] = now, task
             # Retrieve the error, since the task may never be awaited. Waiting visitors still get
             # it.
             task.add_done_callback(lambda done: done.cancelled() or done.exception())
         if kept is not None and age < self._max_age:
             return kept[1]
-        return await asyncio.shield(self._reading[key])
+        _, task = self._reading[key]
+        return await asyncio.shield(task)
 
-    def forget(self, key: Key) -> None:
-        """Make the next caller wait for a new result."""
-        self._results.pop(key, None)
+    async def await_refresh(self, key: Key, seconds: float) -> None:
+        """Wait until a running refresh ends, or has run for `seconds`."""
+        if key in self._reading:
+            started_at, task = self._reading[key]
+            left = started_at + seconds - asyncio.get_running_loop().time()
+            await asyncio.wait([task], timeout=max(left, 0))
 
     async def _renew(self, key: Key) -> Read:
         try:

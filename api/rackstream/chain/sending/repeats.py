@@ -17,7 +17,7 @@ from typing import Any, Final, NamedTuple
 from rackstream.chain.client import ChainClient
 from rackstream.chain.contracts import Contract, DecodedEvent
 from rackstream.chain.plan import Plan
-from rackstream.chain.platform import Platform
+from rackstream.chain.platform import InsufficientFunds, Platform
 from rackstream.chain.views import Log
 from rackstream.domain.errors import Conflict, InvalidInput, NotFound
 from rackstream.domain.formatting import utc
@@ -52,6 +52,9 @@ async def once(
     except (Conflict, InvalidInput, NotFound) as refusal:
         if done_before := await find_repeat():
             refusal.reword(f"{refusal.message.removesuffix('.')}. {done_before}")
+            if isinstance(refusal, InsufficientFunds):
+                # More money would be advice to pay twice.
+                refusal.hint = None
         raise
     if done_before := await find_repeat():
         return replace(plan, done_before=done_before)

@@ -1,8 +1,8 @@
 """Refreshes cluster lists in the background, because each list needs hundreds of chain reads.
 
 1. From the server's start, the first pages are read every five minutes, with time for every part.
-2. A visitor gets the last complete list at once, and starts the next reading. An outdated list is
-   dropped if one of its clusters has a new final hour.
+2. A visitor gets the last complete list, and starts the next reading. If that list is outdated,
+   the visitor gives the reading a moment. After that, the page says that newer figures will follow.
 3. Only if there is none, the visitor gets what can be read quickly. That is never cached.
 """
 
@@ -26,7 +26,7 @@ CLUSTERS_A_PAGE: Final = 20
 _KEPT: Final = 100
 _BACKGROUND_SECONDS: Final = 120
 _VISITOR_SECONDS: Final = 1
-_CHECK_SECONDS: Final = 0.5
+_REFRESH_SECONDS: Final = 0.8
 
 # These three are multiples of `cache_seconds`, which is 3 by default.
 _OUTDATED: Final = 2
@@ -65,8 +65,8 @@ class Overviews:
 
     async def _current(self, key: _Key) -> _Overview:
         overview = await self._cache.get(key)
-        if self._is_outdated(overview) and await _has_new_hour(key[0], overview):
-            self._cache.forget(key)
+        if self._is_outdated(overview):
+            await self._cache.await_refresh(key, _REFRESH_SECONDS)
             return await self._cache.get(key)
         return overview
 
@@ -82,17 +82,6 @@ class Overviews:
                 except RackstreamError as error:
                     _log.warning("list not refreshed", code=error.code, reason=error.message)
             await asyncio.sleep(_IDLE * self._seconds)
-
-
-async def _has_new_hour(site: Site, overview: _Overview) -> bool:
-    """The refresh needs the same reads. If the node is slow or down, the old list stays."""
-    listed = [card.priced.cluster.reading for card in overview.values["cards"]]
-    with suppress(TimeoutError, RackstreamError):
-        async with asyncio.timeout(_CHECK_SECONDS):
-            reading = await site.get(ChainReader).latest()
-            now = await reading.by_id(cluster.id for cluster in listed)
-        return any(now[old.id].reports.meters.epoch != old.reports.meters.epoch for old in listed)
-    return False
 
 
 async def _read_whole(key: _Key) -> _Overview:

@@ -1,12 +1,11 @@
-"""Shows where the money of some periods went, in rounded amounts that add up."""
+"""Shows where the money of some periods went."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import StrEnum
-from itertools import accumulate, pairwise
 from typing import Final
 
-from rackstream.domain.formatting import CENT, UNIT, dollars
+from rackstream.domain.formatting import CENT, UNIT, dollars, floor_cent, nearest_dollar
 from rackstream.invest.history.reader import Period
 
 _WHOLE_DOLLARS_FROM_USD6: Final = 1_000 * UNIT
@@ -21,6 +20,7 @@ class Part(StrEnum):
     LENDERS = "Lenders"
     RESERVE = "Reserve"
     UNDISTRIBUTED = "Not distributed yet"
+    ROUNDING = "Rounding"
     HOLDERS = "Holders"
 
     @property
@@ -59,28 +59,30 @@ class Division:
             Part.PROCEEDS: -sum(period.from_sale_usd6 for period in newest),
             Part.UNDISTRIBUTED: undistributed_usd6,
         }
-        return cls({part: found[part] for part in Part})
+        return cls({part: found.get(part, 0) for part in Part})
 
     @property
     def received(self) -> str:
-        return self._written(self._nearest(sum(self.parts_usd6.values())))
+        return self._written(self._received_usd6)
 
     @property
     def holders(self) -> str:
-        return self._written(self._nearest(self.parts_usd6[Part.HOLDERS]))
+        return self._written(self._rounded(self.parts_usd6[Part.HOLDERS]))
 
     @property
     def steps(self) -> dict[Part, str]:
-        """The signed amounts that lead from `received` to `holders`. Rounding the running total,
-        and not each amount, makes them add up."""
-        parts = [part for part in Part if part is not Part.HOLDERS]
-        amounts = (self.parts_usd6[part] for part in parts)
-        totals = map(self._nearest, accumulate(amounts, initial=self.parts_usd6[Part.HOLDERS]))
+        """The signed amounts that lead from `received` to `holders`."""
+        taken = {part: self._rounded(usd6) for part, usd6 in self.parts_usd6.items()}
+        taken[Part.ROUNDING] = self._received_usd6 - sum(taken.values())
         return {
-            part: ("−" if after > before else "+") + self._written(abs(after - before))
-            for part, (before, after) in zip(parts, pairwise(totals), strict=True)
-            if after != before
+            part: ("−" if usd6 > 0 else "+") + self._written(abs(usd6))
+            for part, usd6 in taken.items()
+            if usd6 and part is not Part.HOLDERS
         }
+
+    @property
+    def _received_usd6(self) -> int:
+        return self._rounded(sum(self.parts_usd6.values()))
 
     @property
     def _decimals(self) -> int:
@@ -89,9 +91,12 @@ class Division:
             return 0
         return 2 if total_usd6 >= CENT else 6
 
-    def _nearest(self, usd6: int) -> int:
-        step: int = UNIT // 10**self._decimals
-        return (usd6 + step // 2) // step * step
+    def _rounded(self, usd6: int) -> int:
+        """Somebody receives each amount, so its cents are rounded towards zero."""
+        if self._decimals == 0:
+            return nearest_dollar(usd6)
+        size = floor_cent(abs(usd6)) if self._decimals == 2 else abs(usd6)
+        return size if usd6 > 0 else -size
 
     def _written(self, usd6: int) -> str:
         return dollars(usd6, decimals=self._decimals)

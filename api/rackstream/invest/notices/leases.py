@@ -86,9 +86,9 @@ def _offer_again(freed: FreedGpus) -> Notice:
     cluster_id = freed.posted.offer.cluster_id
     offer_id = freed.posted.short_id
     text = (
-        f"Rented GPUs do not return to offer {offer_id}. From {hour_text(freed.hours.start)}, that"
-        f" leaves {counted(freed.gpus, 'GPU')} free for {counted(len(freed.hours), 'hour')}, but"
-        " not on offer."
+        f"Each lease and each extension takes its GPUs from offer {offer_id} for good. From"
+        f" {hour_text(freed.hours.start)}, that leaves {counted(freed.gpus, 'GPU')} neither rented"
+        f" nor on offer, for {counted(len(freed.hours), 'hour')}."
     )
     action = Action("Offer them again", f"/cluster/{cluster_id}/operator", freed.command)
     return Notice(Kind.REPOST_DUE, WARNING, cluster_id, text, action, key=offer_id)

@@ -99,7 +99,7 @@ def status_details(status: IncomeStatus) -> list[str]:
     if status.late and (days := status.late.unreported_days):
         sentences.append(f"Reports are missing for {counted(days, 'day')}, so less may be owed.")
     if status.is_rough:
-        sentences.append("Payments state no periods, so these figures are rough.")
+        sentences.append("Some payments state no period, so these figures are rough.")
     return sentences
 
 

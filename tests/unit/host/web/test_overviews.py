@@ -195,21 +195,26 @@ async def test_overviews__part_fails_once__that_list_is_not_cached(site):
     assert await estimate_and_missing_parts(lists, site, read) == ("21%", set())
 
 
-@pytest.mark.parametrize(("final_epoch", "estimate"), [(7, "old"), (8, "new")])
-async def test_overviews__outdated_list__is_dropped_only_for_a_new_final_hour(
-    monkeypatch, final_epoch, estimate
+@pytest.mark.parametrize(("is_slow", "estimate"), [(False, "new"), (True, "old")])
+async def test_overviews__outdated_list__is_shown_only_if_the_next_is_slow(
+    site, monkeypatch, is_slow, estimate
 ):
-    def cluster(epoch):
-        return Mock(id=1, **{"reports.meters.epoch": epoch})
+    estimates = iter(["old", "new"])
+    may_answer = asyncio.Event()
+    may_answer.set()
 
-    reading = Mock(by_id=AsyncMock(return_value={1: cluster(7)}))
-    site = Mock(get=lambda _: Mock(latest=AsyncMock(return_value=reading)))
-    cards = [Mock(**{"priced.cluster.reading": cluster(7)})]
-    read = AsyncMock(side_effect=[{"cards": cards, "estimate": age} for age in ("old", "new")])
+    async def read(*_):
+        await may_answer.wait()
+        return {"estimate": next(estimates)}
+
     lists = overviews.Overviews(cache_seconds=60)
-    monkeypatch.setattr(overviews, "_OUTDATED", -1)
     await lists.values(site, read, 0)
-
-    reading.by_id.return_value = {1: cluster(final_epoch)}
+    monkeypatch.setattr(overviews, "_OUTDATED", -1)
+    loop = asyncio.get_running_loop()
+    clock = loop.time
+    monkeypatch.setattr(loop, "time", lambda: clock() + 60)
+    if is_slow:
+        monkeypatch.setattr(overviews, "_REFRESH_SECONDS", 0.01)
+        may_answer.clear()
 
     assert (await lists.values(site, read, 0))["estimate"] == estimate

@@ -5,7 +5,8 @@ from decimal import Decimal
 
 import pytest
 
-from rackstream.domain.formatting import dollars
+from rackstream.domain.formatting import dollars, nearest_dollar
+from rackstream.invest.history.division import Division, Part
 from tests.support.contracts.scenario import SHARE, USD
 from tests.support.features.owners import call_last, days_later, deployment, financed_cluster, get  # noqa: F401
 from tests.support.website.pages import dollars_after, text_of
@@ -70,6 +71,22 @@ def record_steps(page):
     return steps
 
 
+@pytest.mark.parametrize(
+    ("costs_usd6", "holders_usd6", "shown"),
+    [
+        (2_507_250_000, 900_400_000, ("$3,408", "−$2,507", "−$1", "$900")),
+        (25_079_000, 9_009_000, ("$34.08", "−$25.07", "−$0.01", "$9.00")),
+    ],
+)
+def test_division__amounts_that_do_not_add_up__keep_their_own_rounding(
+    costs_usd6, holders_usd6, shown
+):
+    division = Division({Part.OPERATOR: costs_usd6, Part.HOLDERS: holders_usd6})
+
+    assert list(division.steps) == [Part.OPERATOR, Part.ROUNDING]
+    assert (division.received, *division.steps.values(), division.holders) == shown
+
+
 def test_record__money_waits_at_both_ends_of_the_span__adds_up(
     financed_cluster, recorded_scenario, get, customer
 ):
@@ -86,11 +103,13 @@ def test_record__money_waits_at_both_ends_of_the_span__adds_up(
 
     (page,) = get("/cluster/1")
 
-    assert record_steps(text_of(page.text)) == {
+    steps = record_steps(text_of(page.text))
+    assert abs(steps.pop("Rounding", 0)) <= 2 * USD
+    assert steps == {
         "Left from earlier": 300 * USD,
-        "Running costs": pytest.approx(-state.operatorAssigned, abs=USD),
-        "Lenders": pytest.approx(-state.tranchesAssigned, abs=USD),
-        "Reserve": pytest.approx(-state.reserveAssigned, abs=USD),
+        "Running costs": -nearest_dollar(state.operatorAssigned),
+        "Lenders": -nearest_dollar(state.tranchesAssigned),
+        "Reserve": -nearest_dollar(state.reserveAssigned),
         "Not distributed yet": -70 * USD,
     }
     assert dollars_after("Holders", text_of(page.text).partition("Where it went")[2]) == (

@@ -57,6 +57,12 @@ def test_deposit__more_than_the_wallet_has_left__is_refused(collecting_gateway, 
     assert "has $5.00, and this needs $6.00" in refusal
     assert f"dev mint --to {customer} --dollars 1" in refusal
 
+    # A retry is not advised to get more money.
+    terminal.ok("payment deposit 4", customer)
+    refusal = terminal.refused("payment deposit 4", customer)
+    assert "You have already deposited $4.00" in refusal
+    assert "dev mint" not in refusal
+
 
 def test_deposit__same_in_five_days__needs_again(collecting_gateway, terminal, customer, holder):
     """The command's argument is the amount in dollars."""

@@ -145,7 +145,8 @@ document.addEventListener('DOMContentLoaded', () => {
       document.dispatchEvent(new Event('renewed'));
       if (block) retry(RETRY_MS);
       failures = 0;
-      old.textContent = '';
+      // A list's notice that it is outdated goes when the newer one has come, and does not return.
+      if (old.textContent !== page.querySelector('.old').textContent) old.textContent = '';
     } catch {
       if (number < shown) return;
       failures += 1;
