@@ -2,6 +2,7 @@
 
 from typing import Final
 
+from rackstream.domain.formatting import CENT, floor_cent
 from rackstream.domain.revenue.ledger.income_sources import IncomeSources
 from rackstream.domain.revenue.sales import Sales, SaleSource
 from rackstream.sell.sales.reader import SalesReading
@@ -46,17 +47,22 @@ def rough_count(count: int) -> str:
 
 
 def reconciliation(sales: Sales) -> list[tuple[str, int]]:
-    """List the amounts that lead from the sales to the cluster's income."""
-    differences = [
-        ("Collected for earlier days", sales.earlier_usd6),
-        ("Not collected", -sales.uncollected_usd6),
-        ("Platform’s fee", -sales.fees_usd6),
-        ("Royalties", -sales.royalties_usd6),
-    ]
+    """List the amounts that lead from the sales to the cluster's income, in whole cents. If less
+    than a cent was sold, they are exact."""
+    rounded = int if 0 < sales.income_usd6 < CENT else floor_cent
+    sold_usd6 = rounded(sales.income_usd6)
+    received_usd6 = rounded(sales.received_usd6)
+    differences = {
+        "Collected for earlier days": rounded(sales.earlier_usd6),
+        "Not collected": -rounded(sales.uncollected_usd6),
+        "Platform’s fee": rounded(-sales.fees_usd6),
+        "Royalties": rounded(-sales.royalties_usd6),
+    }
+    differences["Rounding"] = received_usd6 - sold_usd6 - sum(differences.values())
     return [
-        ("Sold", sales.income_usd6),
-        *((label, usd6) for label, usd6 in differences if usd6),
-        ("Received for these days", sales.received_usd6),
+        ("Sold", sold_usd6),
+        *((label, usd6) for label, usd6 in differences.items() if usd6),
+        ("Received for these days", received_usd6),
     ]
 
 
