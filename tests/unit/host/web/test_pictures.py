@@ -49,6 +49,8 @@ def test_trouble__from_late_to_sold__announces_what_the_sale_pays(
     assert for_holder == pytest.approx(capital.claimableCapitalUsd6(1, holder), abs=USD)
     assert for_lender == pytest.approx(financed_cluster.facility.loan().repaidUsd6, abs=USD)
     assert "Who got $250,000" in page()
+    assert "Replace the sponsor" in page("/cluster/1/votes")
+    assert "Replace the operator" not in page("/cluster/1/votes")
 
     # Part of the price paid the operator's arrears, which the record does not count as income.
     terminal.ok("income distribute 1")
