@@ -131,6 +131,10 @@ class RecentCache[Key, Read]:
         _, task = self._reading[key]
         return await asyncio.shield(task)
 
+    def forget(self, key: Key) -> None:
+        """Make the next caller wait for a new result."""
+        self._results.pop(key, None)
+
     async def await_refresh(self, key: Key, seconds: float) -> None:
         """Wait until a running refresh ends, or has run for `seconds`."""
         if key in self._reading:

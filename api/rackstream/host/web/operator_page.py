@@ -28,7 +28,7 @@ _MAX_EPOCHS: Final = 64
 
 
 class Actor(Enum):
-    OPERATOR = "You"
+    OPERATOR = "The operator"
     FORMER_OPERATOR = "A former operator"
     REPORTERS = "Reporters"
     KEEPER = "The keeper, or anybody"

@@ -3,6 +3,7 @@
 1. From the server's start, the first pages are read every five minutes, with time for every part.
 2. A visitor gets the last complete list, and starts the next reading. If that list is outdated,
    the visitor gives the reading a moment. After that, the page says that newer figures will follow.
+   A list is never shown after ten minutes on the platform's clock, which can jump on a local chain.
 3. Only if there is none, the visitor gets what can be read quickly. That is never cached.
 """
 
@@ -43,6 +44,7 @@ class _Overview(NamedTuple):
     values: dict[str, Any]
     missing: set[str]
     read_at: float
+    platform_time: int
 
 
 class Overviews:
@@ -64,7 +66,11 @@ class Overviews:
         return await _read(key)
 
     async def _current(self, key: _Key) -> _Overview:
+        site, _, _ = key
         overview = await self._cache.get(key)
+        while site.clock.now() - overview.platform_time > _OLDEST * self._seconds:
+            self._cache.forget(key)
+            overview = await self._cache.get(key)
         if self._is_outdated(overview):
             await self._cache.await_refresh(key, _REFRESH_SECONDS)
             return await self._cache.get(key)
@@ -85,8 +91,10 @@ class Overviews:
 
 
 async def _read_whole(key: _Key) -> _Overview:
+    site, _, _ = key
+    platform_time = site.clock.now()
     with loading_page(_BACKGROUND_SECONDS):
-        return _Overview(await _read(key), missing_parts(), time.monotonic())
+        return _Overview(await _read(key), missing_parts(), time.monotonic(), platform_time)
 
 
 async def _read(key: _Key) -> dict[str, Any]:

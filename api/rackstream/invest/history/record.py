@@ -106,6 +106,12 @@ class Record:
             return filters.clock(start)
         return Span.YEAR.label(start) if self.span.unit == "month" else filters.short_day(start)
 
+    @property
+    def measured_since(self) -> str:
+        """The day on which `gpu_time` begins, for a list. Empty if it covers the cluster's life."""
+        start = self.periods[0].start
+        return filters.day(start) if start > self.history.life.start else ""
+
     @cached_property
     def gpu_time(self) -> GpuTime:
         return GpuTime(*map(sum, zip(*(period.gpu_time for period in self.periods), strict=True)))

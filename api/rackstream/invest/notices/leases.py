@@ -87,8 +87,8 @@ def _offer_again(freed: FreedGpus) -> Notice:
     offer_id = freed.posted.short_id
     text = (
         f"Each lease and each extension takes its GPUs from offer {offer_id} for good. From"
-        f" {hour_text(freed.hours.start)}, that leaves {counted(freed.gpus, 'GPU')} neither rented"
-        f" nor on offer, for {counted(len(freed.hours), 'hour')}."
+        f" {hour_text(freed.hours.start)}, that leaves at least {counted(freed.gpus, 'GPU')}"
+        f" neither rented nor on offer, for {counted(len(freed.hours), 'hour')}."
     )
     action = Action("Offer them again", f"/cluster/{cluster_id}/operator", freed.command)
     return Notice(Kind.REPOST_DUE, WARNING, cluster_id, text, action, key=offer_id)

@@ -90,6 +90,7 @@ def list_parts(clusters: Sequence[ShownCluster]) -> Iterator[Part]:
         for warning in cluster.warnings:
             names_by_warning[warning].append(tables.name_in_sentence(reading))
     yield table
+    yield Text(f"Uptime is since going live, utilisation of the last {RECENT_HOURS} hours.", "dim")
     for warning, names in names_by_warning.items():
         yield Fact("Warning", f"{', '.join(names)}: {warning}.", colour="red")
 

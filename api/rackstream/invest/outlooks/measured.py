@@ -67,7 +67,9 @@ def _refund_rate(ledger: Ledger, estimate: Estimate) -> Fraction:
 
 def _doubts(ledger: Ledger, measured_hours: int) -> Iterator[Doubt]:
     if measured_hours < WINDOW_HOURS * 9 // 10:
-        text = f"Only {counted(measured_hours, 'measured hour')}: too little to rely on."
+        text = (
+            f"The estimate rests on only {counted(measured_hours, 'hour')}: too little to rely on."
+        )
         yield Doubt("Too little data to rely on", text)
     if ledger.overdue:
         days = (ledger.life.stop - ledger.overdue.due_in) // DAY_HOURS

@@ -116,6 +116,8 @@ def payer_rows(found: Prospects) -> list[tuple[str, str, str]]:
     largest = ""
     if income.payers:
         largest = f"the largest brings {income.largest_bps // 100} % of what they paid"
+        if income.outside_usd6:
+            largest += "; payers of forwarded invoices are unknown, and left out"
     rent_note = "in the period that the outlook is based on, without related parties"
     if found.outlook.is_rough:
         rent_note = f"a rough estimate, {rent_note}"

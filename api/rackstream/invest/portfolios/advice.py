@@ -97,7 +97,8 @@ def for_voter(
     for notice in notices:
         if notice.kind is Kind.VOTE and notice.key not in asked | pending:
             action = notice.action._replace(label="See the proposal")
-            yield replace(notice, severity=INFO, action=action)
+            text = f"{notice.text} You have no vote to cast."
+            yield replace(notice, severity=INFO, text=text, action=action, deadline=None)
         elif notice.kind in (Kind.DELEGATION, Kind.OBJECTION) and notice.cluster_id in pledged:
             hint = "Shares in your loan wallet count only if you repay and release them first."
             action = notice.action

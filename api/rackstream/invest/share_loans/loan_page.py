@@ -5,7 +5,15 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from typing import Final
 
-from rackstream.domain.formatting import CENT, UNIT, cents, rough_price, rough_share_count, short
+from rackstream.domain.formatting import (
+    CENT,
+    UNIT,
+    ceil_cent,
+    cents,
+    rough_price,
+    rough_share_count,
+    short,
+)
 from rackstream.domain.types import DAY_SECONDS, Address
 from rackstream.invest.share_loans.contract import RepaymentSource
 from rackstream.invest.share_loans.reader.book import LoanEntry
@@ -109,6 +117,8 @@ def _line(entry: LoanEntry) -> HistoryLine:
         case "Repaid":
             usd6 = fields["interestUsd6"] + fields["principalUsd6"]
             is_income = fields["source"] == RepaymentSource.INCOME
+            if fields["source"] == RepaymentSource.PAYMENT:
+                usd6 = ceil_cent(usd6)
             return HistoryLine(entry.time, _REPAYMENTS[fields["source"]], usd6, is_income)
     return HistoryLine(entry.time, _describe(entry))
 

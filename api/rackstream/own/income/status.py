@@ -64,13 +64,14 @@ def income_status_answer(status: IncomeStatus) -> IncomeStatusAnswer:
 
 def status_title(status: IncomeStatus) -> str:
     gaps = f", with {counted(len(status.gaps), 'gap')}" if status.gaps else ""
+    income = "Little income" if status.is_tiny else "No income"
     match status.state:
         case State.STARTING:
-            return "Waiting for the first payment"
+            return "Little income so far" if status.is_tiny else "Waiting for the first payment"
         case State.NO_INCOME if status.unpaid_days:
-            return f"No income after {counted(status.unpaid_days, 'day')} of work"
+            return f"{income} after {counted(status.unpaid_days, 'day')} with work"
         case State.NO_INCOME:
-            return "No income and no work"
+            return f"{income} and no work"
         case State.OVERDUE:
             return f"Payment {counted(status.overdue_days, 'day')} overdue"
         case State.LOW:

@@ -82,12 +82,15 @@ def _choices(
     now: int,
 ) -> Iterator[FreedGpus]:
     """For each hour in which a lease of the offer ends, yield the GPUs that are free from then on.
-    Those that a `newer` offer has for these hours count as offered again."""
+    Those that a `newer` offer has for these hours count as offered again, until it has expired
+    and its leases have ended."""
     offer = posted.offer
     # The command must still work in the next hour.
     earliest = posted.first_epoch(now) + 1
     ends = Counter[int]()
+    rented_until: dict[bytes, int] = {}
     for lease in leases:
+        rented_until[lease.offer_id] = max(rented_until.get(lease.offer_id, 0), lease.until_epoch)
         if lease.offer_id == posted.offer_id:
             ends[max(lease.until_epoch, earliest)] += lease.gpus
     is_cancelled = posted.gpus_left + ends.total() < offer.gpus
@@ -101,6 +104,7 @@ def _choices(
             other.offer.gpus
             for other in newer
             if other.offer.from_epoch < hours.stop and hours.start < other.offer.until_epoch
+            if now < other.offer.expires_at or hours.start < rented_until.get(other.offer_id, 0)
         )
         if len(hours) >= offer.min_hours:
             yield FreedGpus(posted, ended - reposted, hours)

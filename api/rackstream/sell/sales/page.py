@@ -3,7 +3,7 @@
 from functools import cached_property
 from typing import Final
 
-from rackstream.domain.formatting import counted
+from rackstream.domain.formatting import counted, rounding_down
 from rackstream.domain.revenue.sales import Sale, SaleSource
 from rackstream.domain.types import DAY_SECONDS
 from rackstream.kit.web import filters
@@ -42,6 +42,12 @@ class SalesSection:
     @property
     def listed(self) -> list[Sale]:
         return self._by_model[:MODELS_SHOWN]
+
+    @property
+    def rounding_usd6(self) -> int:
+        """The cents that the table's rows lack of their total."""
+        rest_usd6 = sum(row.income_usd6 for row in self.unlisted)
+        return rounding_down([*(row.income_usd6 for row in self.listed), rest_usd6])
 
     @property
     def unlisted(self) -> list[Sale]:

@@ -2,7 +2,7 @@
 
 from rich.text import Text
 
-from rackstream.domain.formatting import cents_down
+from rackstream.domain.formatting import cents_down, rounding_down
 from rackstream.kit.cli.parts import Part
 from rackstream.kit.cli.tables import money, numbers, table_of
 from rackstream.own.income.statements.lines import describe_days
@@ -27,6 +27,8 @@ def sales_tables(found: SalesReading) -> list[Part]:
             *map(messages.count_text, (row.requests, row.input_tokens, row.output_tokens)),
             cents_down(row.income_usd6),
         )
+    if rounding_usd6 := rounding_down([row.income_usd6 for row in sales.rows]):
+        rows.add_row("Rounding", *[""] * 5, cents_down(rounding_usd6))
     totals = table_of("", "total")
     numbers(totals, "amount")
     for label, usd6 in messages.reconciliation(sales):

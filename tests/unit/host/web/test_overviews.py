@@ -154,7 +154,7 @@ async def estimate_and_missing_parts(lists, site, read):
 
 @pytest.fixture
 def site():
-    return Mock(get=lambda _: AsyncMock())
+    return Mock(get=lambda _: AsyncMock(), **{"clock.now.return_value": 0})
 
 
 async def test_overviews__slow_part__is_named_as_missing_until_the_background_has_it(
@@ -218,3 +218,13 @@ async def test_overviews__outdated_list__is_shown_only_if_the_next_is_slow(
         may_answer.clear()
 
     assert (await lists.values(site, read, 0))["estimate"] == estimate
+
+
+async def test_overviews__local_clock_jumps_by_a_day__the_list_is_read_again(site):
+    read = AsyncMock(side_effect=[{"estimate": "old"}, {"estimate": "new"}])
+    lists = overviews.Overviews(cache_seconds=60)
+    await lists.values(site, read, 0)
+
+    site.clock.now.return_value = DAY
+
+    assert (await lists.values(site, read, 0))["estimate"] == "new"

@@ -50,7 +50,7 @@ def test_outlook__a_live_cluster__starts_from_what_unrelated_payers_brought(
     assert before["utilisationBps"] == 5_000
     assert "$6.00 from related parties is left out." in before["notes"]
     assert before["notes"][-1].startswith("With 15% less rent, the return is ")
-    assert "Only 2 measured hours" in before["warning"]
+    assert "rests on only 2 hours" in before["warning"]
     assert before["rentUsd6"] == str(1 * USD)
     assert after["rentUsd6"] == str(3 * USD)
     # 400 Wh × 1.5 × $0.10 per kWh, and the contracted rate.

@@ -11,6 +11,7 @@ from rackstream.domain.formatting import utc
 from rackstream.domain.telemetry.epochs import epoch_start
 from rackstream.sell.leases import plans
 from rackstream.sell.leases.messages import hour_text
+from rackstream.sell.leases.reposting import time_option
 from tests.support.contracts.scenario import travel_to_epoch
 from tests.support.features.gpu_leases import public_key
 
@@ -277,6 +278,22 @@ def test_notices__short_lease_of_a_long_offer__advise_a_command_that_offers_the_
     for term in ("endsAt", "priceUsd6", "minHours", "endFeeBps"):
         assert again[term] == first[term]
     assert duties() == []
+
+
+def test_notices__second_offer_expires_unused__advise_it_again(terminal, posted, lease, operator):
+    def duties():
+        found = terminal.json(f"portfolio notices {operator}")["notices"]
+        return [notice["command"] for notice in found if notice["kind"] == "repost-due"]
+
+    (command,) = duties()
+    line, _, _ = command.removeprefix("rackstream ").partition(" --expires ")
+    soon = chain.pending_timestamp + 600
+    terminal.ok(f"{line} --expires {time_option(soon)}", operator)
+    assert duties() == []
+
+    chain.mine(timestamp=soon + 1)
+
+    assert duties() == [command]
 
 
 def test_notices__life_of_a_lease__tell_both_sides_what_is_due(

@@ -41,7 +41,8 @@ class LateCustomer:
 class IncomeStatus:
     """Times are Unix seconds. `paid_until` is exclusive, and lies ahead if the cluster is prepaid.
     Before the first payment, `unpaid_days` counts only days with work. `gaps` has the earlier
-    epochs that were worked but never paid."""
+    epochs that were worked but never paid. `is_tiny` says that money has arrived, but too little to
+    count."""
 
     state: State
     unpaid_days: int
@@ -50,6 +51,7 @@ class IncomeStatus:
     overdue_days: int = 0
     gaps: tuple[range, ...] = ()
     is_rough: bool = False
+    is_tiny: bool = False
     late: LateCustomer | None = None
 
     @property
@@ -66,7 +68,9 @@ def income_status(ledger: Ledger, *, is_low: bool) -> IncomeStatus:
     now = ledger.life.stop
     if not ledger.has_income:
         state = State.STARTING if is_starting(ledger) and not is_low else State.NO_INCOME
-        return IncomeStatus(state=state, unpaid_days=_days_of_work(ledger))
+        return IncomeStatus(
+            state=state, unpaid_days=_days_of_work(ledger), is_tiny=bool(ledger.payments)
+        )
     slowest = ledger.slowest
     overdue = ledger.overdue
     paid_until = min((slowest or ledger.earnings.entries[-1]).hours.stop, now)
