@@ -5,6 +5,7 @@ import re
 from unittest.mock import patch
 
 import pytest
+from ape import chain
 
 from rackstream.chain.plan import OutOfDate
 from rackstream.domain.formatting import utc
