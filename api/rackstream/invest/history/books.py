@@ -184,7 +184,9 @@ class Books:
         if self.loans is None:
             return 0
         lent_usd6 = sum_of([lent for lent in self._payouts if lent.time <= time], "amountUsd6")
-        return self.loans.undrawn_usd6 + max(self.loans.financing.lent_usd6 - lent_usd6, 0)
+        lent_later_usd6 = max(self.loans.financing.lent_usd6 - lent_usd6, 0)
+        lapsed_later_usd6 = sum(usd6 for until, usd6 in self.loans.lapsed if time < until)
+        return self.loans.undrawn_usd6 + lent_later_usd6 + lapsed_later_usd6
 
     @cached_property
     def _payouts(self) -> list[Dated]:

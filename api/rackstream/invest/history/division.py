@@ -1,6 +1,6 @@
 """Shows where the money of some periods went."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
@@ -63,11 +63,11 @@ class Division:
 
     @property
     def received(self) -> str:
-        return self._written(self._received_usd6)
+        return self.written(self._received_usd6)
 
     @property
     def holders(self) -> str:
-        return self._written(self._rounded(self.parts_usd6[Part.HOLDERS]))
+        return self.written(self.parts_usd6[Part.HOLDERS])
 
     @property
     def steps(self) -> dict[Part, str]:
@@ -75,10 +75,18 @@ class Division:
         taken = {part: self._rounded(usd6) for part, usd6 in self.parts_usd6.items()}
         taken[Part.ROUNDING] = self._received_usd6 - sum(taken.values())
         return {
-            part: ("−" if usd6 > 0 else "+") + self._written(abs(usd6))
+            part: ("−" if usd6 > 0 else "+") + self.written(abs(usd6))
             for part, usd6 in taken.items()
             if usd6 and part is not Part.HOLDERS
         }
+
+    def written(self, usd6: int) -> str:
+        """Format an amount like all others."""
+        return dollars(self._rounded(usd6), decimals=self._decimals)
+
+    def rounding_of(self, amounts_usd6: Collection[int]) -> int:
+        """Return what these amounts lack of their total, once they are `written`."""
+        return self._rounded(sum(amounts_usd6)) - sum(map(self._rounded, amounts_usd6))
 
     @property
     def _received_usd6(self) -> int:
@@ -97,6 +105,3 @@ class Division:
             return nearest_dollar(usd6)
         size = floor_cent(abs(usd6)) if self._decimals == 2 else abs(usd6)
         return size if usd6 > 0 else -size
-
-    def _written(self, usd6: int) -> str:
-        return dollars(usd6, decimals=self._decimals)

@@ -3,10 +3,18 @@
 from collections.abc import Sequence
 from typing import Final
 
-from rackstream.domain.formatting import cents, counted, dollars, whole_dollars, yearly
+from rackstream.domain.formatting import (
+    cents,
+    counted,
+    dollars,
+    rounding_down,
+    whole_dollars,
+    yearly,
+)
 from rackstream.domain.revenue.track_record import Outage
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.domain.types import DAY_SECONDS, EPOCH_SECONDS
+from rackstream.invest.history.division import recipients_usd6
 from rackstream.invest.history.reader import History, Period
 from rackstream.own.income.status import describe_day, describe_hours
 from rackstream.sell.leases.reader.curtailments import Curtailment, find_cause
@@ -28,7 +36,9 @@ def describe_timing(history: History) -> str:
 
 
 def columns_of(periods: Sequence[Period]) -> dict[str, list[str]]:
-    """Format the periods' figures by column. Credits and debt appear only if there were any."""
+    """Format the periods' figures by column. Credits, debt and rounding appear only if there are
+    any."""
+    roundings_usd6 = [rounding_down(recipients_usd6([period]).values()) for period in periods]
     columns = {
         "Uptime": [_percent(period.gpu_time.availability_bps) for period in periods],
         "Utilisation": [_percent(period.gpu_time.utilisation_bps) for period in periods],
@@ -41,6 +51,7 @@ def columns_of(periods: Sequence[Period]) -> dict[str, list[str]]:
         "Lenders": [dollars(period.lenders_usd6) for period in periods],
         "Reserve": [dollars(period.reserve_usd6) for period in periods],
         "Holders": [dollars(period.holders_usd6) for period in periods],
+        "Rounding": list(map(dollars, roundings_usd6)),
         "Income per share": [cents(period.per_share_usd6) for period in periods],
         "Debt": [whole_dollars(period.debt_usd6) for period in periods],
     }
@@ -48,6 +59,8 @@ def columns_of(periods: Sequence[Period]) -> dict[str, list[str]]:
         del columns["Lenders"], columns["Debt"]
     if not any(period.credits_usd6 for period in periods):
         del columns["Credits"]
+    if not any(roundings_usd6):
+        del columns["Rounding"]
     return columns
 
 

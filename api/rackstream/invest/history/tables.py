@@ -24,6 +24,7 @@ def history_parts(history: History) -> list[Part]:
     for title, names in titles.items():
         table = table_of(title, "month (UTC)")
         numbers(table, *map(mid_sentence, names))
+        table.optional = ("rounding",)
         for row in zip(months, *(columns[name] for name in names), strict=True):
             table.add_row(*row)
         parts.append(table)

@@ -316,7 +316,8 @@ def _outlook(
         is_new = is_starting(ledger)
         outlook = outlooks.forecast_outlook(deal, price_usd6, forecast if is_new else None)
         if cluster.reports.meters.epoch:
-            outlook = replace(outlook, no_rent="There is no estimate until rent has been paid.")
+            rent = "more rent" if ledger.payments else "rent"
+            outlook = replace(outlook, no_rent=f"There is no estimate until {rent} has been paid.")
     age_hours = cluster.spec.depreciation_life_seconds // EPOCH_SECONDS - deal.hours
     outlook = outlooks.with_claim(with_advances(outlook, ledger), forecast, age_hours)
     outlook = outlook.with_terms(cluster.spec, sheet.funding_terms.caps if sheet else CostCaps())

@@ -211,6 +211,10 @@ def _movements(statement: IncomeStatement) -> Section:
         Line(f"{date_of(at.date())}: {one_line(what)}", cells)
         for at, what, cells in sorted(moved, key=lambda row: row[0])
     ]
+    entries = [trade.entry for trade in statement.trades]
+    by_kind = ([entry.usd6 for entry in entries if entry.kind is kind] for kind in EntryKind)
+    if rounding_usd6 := sum(map(rounding_down, by_kind)):
+        lines.append(Line("Rounding", ["", _dollars(rounding_usd6)]))
     return Section("Your trades and transfers", ["Shares", "US dollars"], lines)
 
 

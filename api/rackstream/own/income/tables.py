@@ -133,7 +133,9 @@ def waterfall_table(income: WaterfallState) -> Table:
 
 def portfolio_table(page: PortfolioPage, per_day_usd6: Mapping[ClusterId, int]) -> Table:
     table = table_of(f"Shares of {page.owner}", "id", "share")
-    numbers(table, "shares", "of supply", "claimed", "claimable", "expected per day")
+    numbers(
+        table, "shares", "of supply", "claimed by\nthis wallet", "claimable", "expected per day"
+    )
     for row in page.rows:
         cluster_id = row.cluster.reading.id
         table.add_row(

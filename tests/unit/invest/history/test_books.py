@@ -11,6 +11,7 @@ import pytest
 from rackstream.domain.revenue.balance_sheet import BalanceSheet
 from rackstream.domain.revenue.debt_service import DebtService
 from rackstream.domain.telemetry.epochs import epoch_at
+from rackstream.finance.loans.reader.loans import Lapsed
 from rackstream.invest.history.accounts import month_ends, monthly_accounts
 from rackstream.invest.history.books import Books, Sale
 from rackstream.invest.history.origins import Payouts
@@ -43,6 +44,7 @@ def books():
         loans=SimpleNamespace(
             hardware=None,
             undrawn_usd6=1_000 * USD,
+            lapsed=(),
             financing=SimpleNamespace(lent_usd6=3_000 * USD),
         ),
         distributions=[
@@ -54,6 +56,15 @@ def books():
         reserve_draws=[event(15, "ReserveDrawn", amountUsd6=20 * USD)],
         debts=[(loan, loan_events)],
     )
+
+
+def test_balance_sheets__rest_of_the_loan_has_lapsed__was_a_debt_until_then(books):
+    books.loans.undrawn_usd6 = 0
+    books.loans.lapsed = [Lapsed(until=at(30), usd6=1_000 * USD)]
+
+    sheets = books.balance_sheets([at(29), at(30)], [SPEC] * 2)
+
+    assert [sheet.undrawn_usd6 for sheet in sheets] == [1_000 * USD, 0]
 
 
 def test_balance_sheets__after_a_repayment_and_a_draw__have_every_asset_and_debt(books):

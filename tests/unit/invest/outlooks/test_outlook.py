@@ -124,6 +124,15 @@ def test_months__a_loan_that_falling_rents_cannot_serve__defaults_and_loses_no_d
         assert income == sum(parts)
 
 
+def test_default_month__a_late_loan_that_the_next_income_cures__is_none(deal):
+    """The loan has got nothing for 40 of its 60 days of grace. A month's income is ample."""
+    debt = planned_debt(36_000 * USD, rate_bps=0)._replace(grace_seconds=60 * 86_400)
+
+    case = Case(replace(deal, now=40 * 86_400, debts=(debt,)), FLAT_RENT)
+
+    assert case.default_month is None
+
+
 def test_months__a_running_loan__is_repaid_by_its_table_or_at_once_in_a_sweep(deal):
     """Half of an interest-free loan of 36 months is repaid. The rest is under four months'
     income."""

@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, NamedTuple
 
 from rackstream.chain.contracts import At, totals
 from rackstream.chain.followed_events import FollowedEvents
@@ -133,6 +133,13 @@ class OldRisks:
     lost_agents: frozenset[Address]
 
 
+class Lapsed(NamedTuple):
+    """Loan money that the supplier was owed until the lending ended, and that nobody lent."""
+
+    until: int
+    usd6: int
+
+
 @dataclass(frozen=True, slots=True)
 class LoansReading:
     """A cluster's loans by seniority. `value_usd6` is the accepted GPUs' depreciated value.
@@ -154,6 +161,7 @@ class LoansReading:
     promises: tuple[Term, ...]
     undrawn_usd6: int
     """The loan money that the supplier is still owed for accepted GPUs."""
+    lapsed: tuple[Lapsed, ...]
     is_retired: bool
     awaits_income: bool
     """Whether the loans are behind only by the cluster's usual wait for income."""
@@ -253,6 +261,7 @@ class LoanReader:
         except totals.MissingEvents:
             # Claims, repayments and warnings of a default need the rest of this reading.
             omits_distributions = True
+        undrawn_usd6, lapsed = await self._undrawn(vehicle, loans, max(unpaid, 0), block.time)
         return LoansReading(
             cluster_id=cluster_id,
             vehicle=vehicle.address,
@@ -266,21 +275,35 @@ class LoanReader:
             promises=promises.lenders,
             is_retired=is_retired,
             awaits_income=awaits_income,
-            undrawn_usd6=min(max(unpaid, 0), await self._lendable_usd6(vehicle, loans, block.time)),
+            undrawn_usd6=undrawn_usd6,
+            lapsed=lapsed,
         )
 
-    async def _lendable_usd6(self, vehicle: Vehicle, loans: Sequence[LoanReading], now: int) -> int:
-        """Sum what can still be lent for hardware, excluding loans reserved for refinancing."""
+    async def _undrawn(
+        self, vehicle: Vehicle, loans: Sequence[LoanReading], unpaid_usd6: int, now: int
+    ) -> tuple[int, tuple[Lapsed, ...]]:
+        """Return how much of the unpaid hardware can still be lent, and how much could be until a
+        loan closed. Loans that are reserved for refinancing do not count."""
         limits = await self._offerings.loan_limits(vehicle.address)
-        usd6 = 0
-        for loan in loans:
+        lendable_usd6 = 0
+        closed = []
+        for loan in (loan for loan in loans if not limits[loan.address].is_spare):
             state = loan.state
-            limit = limits[loan.address]
-            if not limit.is_spare and now < state.starts_at:
-                usd6 += state.terms.principal_usd6 - state.lent_usd6
-            elif not limit.is_spare and not state.lent_usd6:
-                usd6 += limit.principal_usd6
-        return usd6
+            room_usd6 = state.terms.principal_usd6 - state.lent_usd6
+            if now < state.starts_at:
+                lendable_usd6 += room_usd6
+            elif not state.lent_usd6:
+                lendable_usd6 += limits[loan.address].principal_usd6
+            else:
+                closed.append(Lapsed(state.starts_at, room_usd6))
+        undrawn_usd6 = min(unpaid_usd6, lendable_usd6)
+        left_usd6 = unpaid_usd6 - undrawn_usd6
+        lapsed = []
+        for until, room_usd6 in sorted(closed, reverse=True):
+            if usd6 := min(left_usd6, room_usd6):
+                lapsed.append(Lapsed(until, usd6))
+                left_usd6 -= usd6
+        return undrawn_usd6, tuple(lapsed)
 
     async def _old_risks(
         self, cluster_id: ClusterId, hardware: Hardware, loans: tuple[LoanReading, ...], at: int
