@@ -21,13 +21,16 @@ from rackstream.sell.leases.reader.curtailments import Curtailment, find_cause
 
 OUTAGES_SHOWN: Final = 3
 
-_TIMING: Final = "Income is shown when it was paid, and rent when it was earned."
+_TIMING: Final = (
+    "Income is shown when it was paid, its parts when it was distributed, and rent when it was"
+    " earned."
+)
 
 
 def describe_timing(history: History) -> str:
     sentences = [_TIMING]
     if history.is_rough:
-        sentences.append("The rent is rough, because payments do not state their periods.")
+        sentences.append("The rent is rough, because some payments do not state their periods.")
     if any(month.credits_usd6 for month in history.months):
         sentences.append("Credits are refunds to customers. Income is shown after their deduction.")
     if history.open_credit_usd6:

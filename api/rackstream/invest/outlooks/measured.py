@@ -80,7 +80,7 @@ def _doubts(ledger: Ledger, measured_hours: int) -> Iterator[Doubt]:
 def _method_notes(ledger: Ledger, estimate: Estimate) -> Iterator[str]:
     yield f"Based on the revenue of {describe_hours(estimate.hours)}. Busy hours count as sold."
     if ledger.is_rough:
-        yield "The rent is a rough estimate, because payments do not state their periods."
+        yield "The rent is a rough estimate, because some payments do not state their periods."
     if estimate.work_hours != estimate.hours:
         yield "The GPUs have been less busy since then, so the estimate is lower."
     if estimate.is_capped:

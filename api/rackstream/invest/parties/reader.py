@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, NamedTuple
 
 from rackstream.chain.platform import Platform
 from rackstream.chain.record.directory import Directory
@@ -19,6 +19,18 @@ _RECORD_CACHE_FACTOR: Final = 60
 _PAGE_WAIT_SECONDS: Final = 0.5
 
 
+class _RecordKey(NamedTuple):
+    """A new final hour of the cluster on display makes its operator's record be read again."""
+
+    operator: Address
+    final_epoch: int
+
+
+class _DatedRecord(NamedTuple):
+    record: Record
+    time: int
+
+
 @dataclass(frozen=True, kw_only=True)
 class Party:
     """The holder of a role. `namesakes` are the other addresses that use its name."""
@@ -30,6 +42,8 @@ class Party:
     contact: str | None
     namesakes: Sequence[Address]
     record: Record | None
+    record_at: int | None
+    """The Unix time at which the record was read. A page keeps it for some minutes."""
 
 
 class PartyReader:
@@ -46,8 +60,9 @@ class PartyReader:
     ) -> None:
         records = RecordReader(shared)
 
-        async def read_record(operator: Address) -> Record:
-            return await records.read(await chain.latest(), operator)
+        async def read_record(key: _RecordKey) -> _DatedRecord:
+            reading = await chain.latest()
+            return _DatedRecord(await records.read(reading, key.operator), reading.block.time)
 
         async def read_names() -> dict[Address, Announcement]:
             return {entry.signer: entry for entry in directory.stored("party") if entry.name}
@@ -61,8 +76,9 @@ class PartyReader:
         self, reading: BlockReader, cluster_id: int, *, waits: bool = True
     ) -> list[Party]:
         """List a cluster's parties. Without `waits`, a record that is still loading is None."""
+        final_epoch = (await reading.cluster(cluster_id)).reports.meters.epoch
         return [
-            await self._party(office, address, waits)
+            await self._party(office, address, final_epoch, waits)
             for office, addresses in (await self._offices(reading, cluster_id)).items()
             for address in addresses
         ]
@@ -82,7 +98,7 @@ class PartyReader:
             offices["lenders’ agent"] = sorted(agents)
         return offices
 
-    async def _party(self, office: str, address: Address, waits: bool) -> Party:
+    async def _party(self, office: str, address: Address, final_epoch: int, waits: bool) -> Party:
         names = await self._names.get()
         own = names.get(address)
         name = None
@@ -98,9 +114,9 @@ class PartyReader:
                 for other in names.values()
                 if other is not own and skeleton(other.name) == skeleton(own.name)
             ]
-        record = None
+        dated = None
         if office == "operator":
-            record = await self._record(address, waits)
+            dated = await self._record(_RecordKey(address, final_epoch), waits)
         return Party(
             office=office,
             address=address,
@@ -108,10 +124,11 @@ class PartyReader:
             website=website,
             contact=contact,
             namesakes=namesakes,
-            record=record,
+            record=dated.record if dated else None,
+            record_at=dated.time if dated else None,
         )
 
-    async def _record(self, operator: Address, waits: bool) -> Record | None:
+    async def _record(self, key: _RecordKey, waits: bool) -> _DatedRecord | None:
         if waits or not self._is_caching:
-            return await self._records.get(operator)
-        return await in_time("operator's record", self._records.get(operator), _PAGE_WAIT_SECONDS)
+            return await self._records.get(key)
+        return await in_time("operator's record", self._records.get(key), _PAGE_WAIT_SECONDS)

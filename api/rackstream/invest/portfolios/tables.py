@@ -204,7 +204,8 @@ def _return_lines(positions: Sequence[Position], annual_return: AnnualReturn) ->
         lines.append(f"Gain: {causes}")
     lines.append(str(annual_return))
     if bps := total.paid_back_bps:
-        lines.append(f"Paid back: {yearly(bps)} of what you invested")
+        given = " or were given" if total.given_usd6 else ""
+        lines.append(f"Paid back: {yearly(bps)} of what you invested{given}")
     return lines
 
 

@@ -114,8 +114,14 @@ def warn_maker(offer: ShareOffer, quotes: Quotes) -> list[Risk]:
     return [grave_risk(text)] if is_as_good else []
 
 
-def warn_unfilled(order: Order, takes: Sequence[Take]) -> list[Risk]:
-    return [grave_risk(_unfilled(order, takes))] if order.rest(takes) else []
+def warn_unfilled(order: Order, takes: Sequence[Take], obstacle: str | None) -> list[Risk]:
+    """`obstacle` says why a further offer cannot be taken, if there is one."""
+    if not order.rest(takes):
+        return []
+    reason = "No other offer is near the market’s price."
+    if obstacle:
+        reason = f"The next offer cannot be taken. {obstacle}"
+    return [grave_risk(f"{_unfilled(order, takes)} {reason}")]
 
 
 def describe_no_trade(order: Order, taker: str, *, has_no_shares: bool) -> str:
@@ -177,8 +183,8 @@ def describe_quote(order: Order, takes: Sequence[Take]) -> str:
 
 
 def _unfilled(order: Order, takes: Sequence[Take]) -> str:
-    rest = (price if order.is_in_dollars else share_count)(order.rest(takes))
-    return f"This leaves {rest} of your order, for which there is no offer near the market’s price."
+    rest = (cents_down if order.is_in_dollars else share_count)(order.rest(takes))
+    return f"This leaves {rest} of your order unfilled."
 
 
 def _lot(offer: ShareOffer, units: int) -> str:

@@ -54,6 +54,17 @@ def test_buy__more_than_the_fair_offers__stops_before_a_far_one(marketplace, ter
     assert marketplace.stablecoin.balanceOf(marketplace.newcomer) == FUNDS - 3_000 * USD
 
 
+def test_buy__the_next_offer_cannot_be_taken__gives_that_reason(marketplace, terminal):
+    """The second offer is near the market, but takes no trade of under 300 shares."""
+    marketplace.post(marketplace.holder, shares=100 * SHARE, price_usd6=30 * USD)
+    terms = {"shares": 300 * SHARE, "min_shares": 300 * SHARE, "price_usd6": 31 * USD}
+    marketplace.post(marketplace.other_holder, **terms)
+
+    bought = terminal.run("trade buy 1 --shares 300", marketplace.newcomer)
+
+    assert "200 shares of your order unfilled. The next offer cannot be taken." in bought.stderr
+
+
 def test_sell__more_than_the_fair_bids__stops_before_a_far_one(marketplace, terminal):
     """Only the 100 shares at $29 are sold. The bid of $1 is too far below."""
     marketplace.post(marketplace.newcomer, is_sale=False, shares=100 * SHARE, price_usd6=29 * USD)

@@ -2,7 +2,7 @@
 
 /* Everything is readable without this script. It moves amounts, renews the page's figures and switches the theme. */
 const TICK_MS = 100;
-const RENEW_MS = 30_000, RETRY_MS = 2_000;
+const RENEW_MS = 30_000, RETRY_MS = 2_000, KEEPER_MS = 120_000;
 const UNFINAL_SECONDS = 3_600;
 /** Attributes that only the reader or the wallet sets. */
 const READERS_ATTRIBUTES = ['open', 'aria-disabled'];
@@ -161,10 +161,11 @@ document.addEventListener('DOMContentLoaded', () => {
   document.addEventListener('visibilitychange', () => { if (!document.hidden) renewFigures(); });
 
   // The server is still reading what this page lacks, or newer figures. Or the page shows a step that the keeper is about to take.
-  const retry = (wait) => setTimeout(async () => {
+  const retry = (wait, waited = 0) => setTimeout(async () => {
     if (wait >= RENEW_MS || !document.querySelector('[data-pending], [data-keeper]')) return;
     await renewFigures();
-    retry(2 * wait);
+    const awaitsKeeper = document.querySelector('[data-keeper]') && waited < KEEPER_MS;
+    retry(awaitsKeeper ? wait : 2 * wait, waited + wait);
   }, wait);
   retry(RETRY_MS);
 });

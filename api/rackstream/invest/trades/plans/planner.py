@@ -202,6 +202,7 @@ class TradePlanner:
         book = await self.book()
         quotes = await self._quotes(cluster_id, now)
         refusals: list[TradeRefused] = []
+        obstacles: list[str] = []
 
         async def accepts(take: Take, earlier: Sequence[Take]) -> bool:
             offer = book.offers[take.offer.id]
@@ -210,7 +211,9 @@ class TradePlanner:
             try:
                 await check.require_possible(take.units, now)
             except TradeRefused as refusal:
-                if not earlier:
+                if earlier:
+                    obstacles.append(refusal.message)
+                else:
                     refusals.append(refusal)
                 return False
             return True
@@ -231,7 +234,7 @@ class TradePlanner:
             raise TradeRefused(text.rstrip(), value=order.amount)
         terms = [
             *await read_share_warnings(self._platform, cluster_id, order.is_purchase),
-            *words.warn_unfilled(order, takes),
+            *words.warn_unfilled(order, takes, next(iter(obstacles), None)),
         ]
         if refusals:
             terms.append(f"A better offer is left out. {refusals[0].message}")
