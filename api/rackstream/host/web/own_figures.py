@@ -73,5 +73,10 @@ async def get_position(request: Request, address: str, clusters: str) -> Respons
     if row:
         # Only a position has what the shares earned as collateral.
         earned = (held.income_usd6 for held in own if held.kind is PositionKind.SHARES)
-        part = site.render("own_part.html", row=row, earned_usd6=next(earned, row.earned))
+        part = site.render(
+            "own_part.html",
+            row=row,
+            earned_usd6=next(earned, row.earned),
+            is_pledged=cluster_id in account.pledged_in,
+        )
     return wallet_answer(shares=shares(free), position=html, part=part, payout=payout)

@@ -129,6 +129,11 @@ class AccountReading:
         return _own(self.borrowed, self.investor)
 
     @property
+    def pledged_in(self) -> set[ClusterId]:
+        """The clusters whose shares are collateral. Their income streams to the loan wallet."""
+        return {loan.history.id.cluster_id for loan in self.own_loans if loan.shares}
+
+    @property
     def lent_to_others(self) -> list[LoanPosition]:
         return [loan for loan in self.lent if loan not in self.own_loans]
 

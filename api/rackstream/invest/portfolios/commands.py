@@ -107,7 +107,10 @@ async def view(
         Details(notice.fact()) if notice.kind is Kind.MONEY_WAITING else notice.fact()
         for notice in notices
     )
-    notes = map(Details, explain_rates(claimable, valuation.income_per_day_usd6))
+    remarks = explain_rates(claimable, valuation.income_per_day_usd6)
+    if claimable.to_come and account.pledged_in:
+        remarks.append("This stream leaves out your collateral, whose income repays the loan.")
+    notes = map(Details, remarks)
     run.show(document | wallet.document, *screen.parts(), *counter, *notes, *alerts)
 
     async def read_claimable() -> GrowingAmount:

@@ -9,7 +9,7 @@ from rackstream.domain.formatting import (
     CENT,
     UNIT,
     ceil_cent,
-    cents,
+    dollars,
     rough_price,
     rough_share_count,
     short,
@@ -91,7 +91,7 @@ class HistoryLine:
     def __str__(self) -> str:
         if self.usd6 is None:
             return self.text
-        return f"{self.text} {'under $0.01' if 0 < self.usd6 < CENT else cents(self.usd6)}"
+        return f"{self.text} {'under $0.01' if 0 < self.usd6 < CENT else dollars(self.usd6)}"
 
 
 def history_lines(entries: Iterable[LoanEntry]) -> list[HistoryLine]:

@@ -35,6 +35,11 @@ from rackstream.own.clusters.reader.blocks import ClusterReading
 from rackstream.own.clusters.reader.figures import ClusterPage
 from rackstream.own.income.reader import HoldingRow, PortfolioPage
 
+ESTIMATED_ENERGY: Final = (
+    "~ marks energy that was wholly or partly estimated. Energy that is reported over a day late is"
+    " left out."
+)
+
 BILLING_UNKNOWN: Final = (
     "Customers paid, but the agents report no billable time: it is not known which busy time was"
     " paid for. Agents of live GPUs report none, unless RACKSTREAM_AGENT_BILLABLE is busy."

@@ -13,6 +13,7 @@ from rackstream.domain.telemetry.epochs import epoch_start
 from rackstream.domain.types import EPOCH_SECONDS, UINT32_MAX
 from rackstream.kit.cli.parts import Part
 from rackstream.kit.cli.tables import numbers, table_of
+from rackstream.own.income.tables import ESTIMATED_ENERGY
 
 _MAX_ROWS: Final = 124
 
@@ -63,7 +64,7 @@ def _table(newest_first: Sequence[_Hour]) -> Part:
         table.add_row(label, *_cells(list(group)))
     table.add_row("total", *_cells(hours))
     if any(hour["isEnergyModelled"] for hour in hours):
-        table.caption = "~ marks energy that was wholly or partly estimated."
+        table.caption = ESTIMATED_ENERGY
     return table
 
 

@@ -21,7 +21,7 @@ from rackstream.kit.cli.parts import Details, Part
 from rackstream.kit.cli.tables import Table, facts_of, gpu_hours, numbers, table_of
 from rackstream.own.clusters.reader.figures import ClusterPage
 from rackstream.own.income.gpu_state import gpu_state
-from rackstream.own.income.tables import BILLING_UNKNOWN, name_in_sentence
+from rackstream.own.income.tables import BILLING_UNKNOWN, ESTIMATED_ENERGY, name_in_sentence
 from rackstream.own.income.utilisation import RECENT_HOURS, Utilisation
 
 _MAX_HOURS_LISTED: Final = 7 * 24
@@ -181,7 +181,7 @@ class UptimeScreen:
         if self.modelled is None:
             notes.append("No reporter answered, so estimated energy is not marked.")
         elif self._count_modelled(min(hours), max(hours)):
-            notes.append("~ marks energy that was wholly or partly estimated.")
+            notes.append(ESTIMATED_ENERGY)
         table.caption = " ".join(notes) or None
         return table
 

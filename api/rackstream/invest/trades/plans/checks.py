@@ -39,7 +39,7 @@ class TradeCheck:
     """Checks whether a taker can trade with one offer, and finds quantities that would pass.
 
     Set `is_later` for each trade of an order except the first. The taker's minimum holding is then
-    not checked, because the check cannot see the order's earlier trades.
+    not checked, and no other quantity is advised: the check cannot see the order's earlier trades.
     """
 
     def __init__(
@@ -66,7 +66,7 @@ class TradeCheck:
         if reason := await self._obstacle_to_all(now):
             raise TradeRefused(reason, value=units)
         if reason := await self._obstacle(units):
-            nearest = await self._nearest(units)
+            nearest = [] if self._is_later else await self._nearest(units)
             others = (
                 f" {' or '.join(map(share_count, nearest))} would be accepted." if nearest else ""
             )
