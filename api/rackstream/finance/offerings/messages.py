@@ -169,7 +169,9 @@ class OfferingPage:
                     f"The GPUs must run by {deliver_by}, or everybody gets back what the supplier"
                     " was not paid."
                 )
-            return f"The GPUs run. Those that pass the test by {deliver_by} are paid for."
+            if not self.reading.awaits_gpus:
+                return "The cluster is live, and all its GPUs have passed their test."
+            return f"The cluster is live. GPUs that pass the test by {deliver_by} are paid for."
         if self.reading.has_ended_badly:
             return describe_ending(self.reading)
         is_retired = self.cluster.reading.registered.status is ClusterStatus.RETIRED

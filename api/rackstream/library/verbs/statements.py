@@ -9,7 +9,7 @@ from typing import Any
 
 from rackstream.base.tables.layout import Layout
 from rackstream.chain.platform import Platform
-from rackstream.domain.formatting import cents_down, dollars, mid_sentence, shares
+from rackstream.domain.formatting import cents_down, dollars, floor_cent, mid_sentence, shares
 from rackstream.domain.types import Address
 from rackstream.invest.portfolios.rate_file import find_rates
 from rackstream.invest.statement.files import kind_of, to_json, write
@@ -139,14 +139,17 @@ def _balances(statement: IncomeStatement) -> Iterator[Table | str]:
         return
     shown = table_of("Shares and unclaimed income", "cluster")
     numbers(shown, "opening\nshares", "closing\nshares")
-    numbers(shown, "opening\nunclaimed", "earned", "claimed", "closing\nunclaimed")
+    numbers(shown, "opening\nunclaimed", "earned", "claimed", "rounding", "closing\nunclaimed")
+    shown.optional = ("rounding",)
     for row in statement.balances:
+        flows_usd6 = row.opening_usd6, row.earned_usd6, row.claimed_usd6
+        opening, earned, claimed = map(floor_cent, flows_usd6)
         shown.add_row(
             str(row.share.cluster_id),
             *map(shares, (row.opening_units, row.closing_units)),
-            *map(
-                cents_down, (row.opening_usd6, row.earned_usd6, row.claimed_usd6, row.closing_usd6)
-            ),
+            *map(cents_down, flows_usd6),
+            dollars(floor_cent(row.closing_usd6) - (opening + earned - claimed)),
+            cents_down(row.closing_usd6),
         )
     yield shown
     yield f"Still to stream on these shares at the end: {cents_down(statement.to_stream_usd6)}."

@@ -14,6 +14,7 @@ from rackstream.domain.formatting import (
     one_line,
     percent,
     price,
+    rounding_down,
     shares,
     significant_dollars,
     utc,
@@ -133,6 +134,9 @@ def waterfall_table(income: WaterfallState) -> Table:
         table.add_row(name, _income(usd6))
     if income.holders_deferred:
         table.add_row("  of that not streaming yet", _income(income.holders_deferred))
+    assigned = income.operator_assigned, income.tranches_assigned, income.reserve_assigned
+    if rounding_usd6 := rounding_down([income.undistributed, *assigned, income.holders_assigned]):
+        table.add_row("rounding", dollars(rounding_usd6))
     return table
 
 
