@@ -6,6 +6,7 @@ import signal
 import time
 
 import pexpect
+import psutil
 import pyte
 
 PROMPT = r"In \[\d+\]: *$"
@@ -72,6 +73,9 @@ class RealTerminal:
     def press_ctrl_c(self):
         """Return the screen once the console prompts again."""
         self._mark = len(self._screen.history.top) + self._screen.cursor.y
+        # Python overlooks a signal that comes between a question and the wait for its answer.
+        while psutil.Process(self.program.pid).status() != psutil.STATUS_SLEEPING:
+            time.sleep(0.01)
         self.program.sendintr()
         return self.wait_for(rf"(?s)\n.*{PROMPT}")
 
