@@ -74,7 +74,9 @@ class RealTerminal:
         """Return the screen once the console prompts again."""
         self._mark = len(self._screen.history.top) + self._screen.cursor.y
         # Python overlooks a signal that comes between a question and the wait for its answer.
-        while psutil.Process(self.program.pid).status() != psutil.STATUS_SLEEPING:
+        deadline = time.monotonic() + 180
+        while (status := psutil.Process(self.program.pid).status()) != psutil.STATUS_SLEEPING:
+            assert time.monotonic() < deadline, f"The program does not wait: it is {status}"
             time.sleep(0.01)
         self.program.sendintr()
         return self.wait_for(rf"(?s)\n.*{PROMPT}")
