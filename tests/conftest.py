@@ -1,8 +1,7 @@
 """Accounts by role, and one deployment per session; the chain is restored after every test and
 module.
 
-The contracts are deployed by the code of `rackstream platform deploy`. Fixtures that do not need a
-chain do not start one.
+The contracts are deployed by the code of `rackstream platform deploy`, only if a test needs them.
 """
 
 import gc
@@ -76,8 +75,7 @@ def pytest_exception_interact(
 
 
 @pytest.fixture(scope="session")
-def _clock(accounts: TestAccountManager) -> None:
-    """Requires `accounts`, which connects ape to the chain."""
+def _clock() -> None:
     start_clock()
 
 
@@ -101,12 +99,16 @@ def _garbage() -> Iterator[None]:
 
 @pytest.fixture(scope="module", autouse=True)
 def _module_chain(request: pytest.FixtureRequest) -> Iterator[None]:
-    """Restore the chain after a module's fixtures."""
+    """Restore the chain after every module: a test can reach it without any fixture."""
     used = _fixtures_by_module(request.session)[request.node]
-    if "accounts" not in used:
+    if "accounts" in used:
+        _prepare_chain(request, used)
+    with own_branch(request.node.nodeid):
         yield
-        return
-    # Clock and deployments outlive the module: they have to be there before the snapshot.
+
+
+def _prepare_chain(request: pytest.FixtureRequest, used: set[str]) -> None:
+    """Clock and deployments outlive the module: they have to be there before its snapshot."""
     request.getfixturevalue("_clock")
     rollout = request.getfixturevalue("shared_rollout")
     if used & {"system", "shared_rollout"}:
@@ -115,8 +117,6 @@ def _module_chain(request: pytest.FixtureRequest) -> Iterator[None]:
         rollout.deploy()
     else:
         rollout.remove()
-    with own_branch(request.node.nodeid):
-        yield
 
 
 @pytest.fixture(autouse=True)
