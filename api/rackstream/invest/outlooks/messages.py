@@ -121,6 +121,7 @@ def payer_rows(found: Prospects) -> list[tuple[str, str, str]]:
     rent_note = "in the period that the outlook is based on, without related parties"
     if found.outlook.is_rough:
         rent_note = f"a rough estimate, {rent_note}"
+    rent_note += _assumed_instead(found.outlook, income.per_busy_hour_usd6)
     booked = f"until {utc(until)}" if until else "no lease is booked ahead"
     if unpaid is None:
         unpaid_hours = "Unknown"
@@ -151,6 +152,17 @@ def payer_rows(found: Prospects) -> list[tuple[str, str, str]]:
         ("Busy, but not paid for yet", unpaid_hours, unpaid_note),
         ("Revenue per busy GPU-hour", _cents(income.per_busy_hour_usd6), rent_note),
     ]
+
+
+def _assumed_instead(outlook: Outlook, earned_usd6: int | None) -> str:
+    """Name the outlook's rent if it differs from the revenue per busy GPU-hour by over 2 %."""
+    rent_usd6 = outlook.assumed.rent_usd6
+    if not (outlook.based_on and earned_usd6) or 50 * abs(rent_usd6 - earned_usd6) <= earned_usd6:
+        return ""
+    text = f"; the outlook assumes {cents(rent_usd6)}"
+    if outlook.is_capped:
+        return f"{text}, its cap"
+    return f"{text}, from the pace at which cash arrives" if outlook.is_rough else text
 
 
 def period_of(found: Prospects) -> str:

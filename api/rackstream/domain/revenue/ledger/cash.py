@@ -40,16 +40,19 @@ class Cash:
         age = max(self.last - first, 1)
         self.has_rhythm = 2 * span >= min(age, limits.WINDOW_HOURS)
         self.gap_hours = self.lump_hours = min(age, limits.CYCLE_HOURS)
-        lag = 0
         if self.has_rhythm:
             amounts = [self._usd6[epoch] for epoch in recent]
             self.gap_hours = max(later - earlier for earlier, later in pairwise(recent))
             self.lump_hours = max(amounts) * span // sum(amounts[1:])
-            lag = min(self.gap_hours, limits.WINDOW_HOURS)
         cycles = limits.SLOPE_CYCLES * max(self.gap_hours, self.lump_hours)
         self._recent = self._within(min(max(cycles, limits.WINDOW_HOURS), limits.SLOPE_HOURS))
-        start = min(self._recent) - lag if lag else self.last - self.gap_hours
-        self.hours = range(max(start, first), max(self.last - lag, first + 1))
+        start, stop = self.last - self.gap_hours, self.last
+        if self.has_rhythm:
+            # Cash lags behind the work by a cycle, but by no more than the cluster's age.
+            oldest = min(self._recent)
+            lag = min(self.gap_hours, limits.WINDOW_HOURS, max(oldest - first, 0))
+            start, stop = oldest - lag, self.last - lag
+        self.hours = range(max(start, first), max(stop, first + 1))
 
     def _within(self, hours: int) -> dict[int, int]:
         return {epoch: usd6 for epoch, usd6 in self._usd6.items() if 0 <= self.last - epoch < hours}
