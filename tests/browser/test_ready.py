@@ -126,17 +126,26 @@ async def test_buy__batch_wallet__needs_one_confirmation(open_page, marketplace,
     assert marketplace.share.balanceOf(marketplace.newcomer) == 100 * SHARE
 
 
-async def test_buy__batch_of_two_offers__reports_both_trades(
-    open_page, marketplace, wallet, relayer
+async def test_buy__two_equal_offers_one_by_one__reports_their_sum_rounded_once(
+    open_page, marketplace
 ):
+    for seller in (marketplace.holder, marketplace.other_holder):
+        marketplace.post(seller, shares=100 * SHARE, price_usd6=20_091_240)
+    page = await open_page("/cluster/1")
+    await page.select_option("#buy select", "shares")
+    await page.fill("#buy-amount", "200")
+    await page.press("#buy-amount", "Enter")
+
+    await expect(page.locator(NOTE)).to_have_text("You bought 200 shares for $4,018.25.")
+
+
+async def test_buy__batch_of_two_offers__reports_their_sum(open_page, marketplace, wallet, relayer):
     """The order is for $3,040. The new offer fills $3,000 of it, and one at $30.40 the rest."""
     marketplace.post(marketplace.other_holder, shares=100 * SHARE, price_usd6=30 * USD)
     wallet.bundler = relayer.address
     page = await order_100_shares(open_page)
 
-    await expect(page.locator(NOTE)).to_have_text(
-        re.compile(r"^You bought 100 shares for \$3,000.00.\sYou bought 1.3\d+ shares for \S+$")
-    )
+    await expect(page.locator(NOTE)).to_have_text("You bought 101.315789 shares for $3,040.00.")
     assert [method for method, _ in wallet.requests].count("wallet_sendCalls") == 1
     # The seller began with 900 shares.
     assert marketplace.share.balanceOf(marketplace.other_holder) == (900 - 100) * SHARE

@@ -41,10 +41,10 @@ from rackstream.finance.votes import messages as vote_messages
 from rackstream.invest.portfolios.claims import paid_dues
 from rackstream.invest.share_loans import messages as share_loan_messages
 from rackstream.invest.share_loans.contract import RepaymentSource
-from rackstream.invest.trades import messages as trade_messages
+from rackstream.invest.trades.tally import Tally
 from rackstream.kit.web.routes import Routes
 from rackstream.kit.web.site import parse_block, site_of
-from rackstream.kit.web.wallet import wallet_answer
+from rackstream.kit.web.wallet import parse_clusters, wallet_answer
 from rackstream.own.income.plans import claims
 from rackstream.sell.leases import messages as lease_messages
 from rackstream.sell.payments import messages as payment_messages
@@ -220,10 +220,14 @@ async def get_outcome(
     data: str,
     sender: str = "",
     nonce: int = 0,
+    clusters: str = "",
+    units: int = 0,
+    usd6: int = 0,
 ) -> Response:
     """Report the result of the call (`to`, `data`), which a wallet sent as `tx_hash`. While the
     call is pending, the answer has only the block number `since`. The browser's next request
-    searches the blocks after that one."""
+    searches the blocks after that one. The answer for a trade has a `tally`: the last three
+    parameters for the order's next transaction."""
     platform = site_of(request).platform
     client = platform.client
     since = parse_block(request.query_params.get("since", ""))
@@ -250,10 +254,27 @@ async def get_outcome(
     events = [event for expected in call.expected for event in expected.in_receipt(receipt)]
     if not events:
         return wallet_answer(**mined, hasSucceeded=False, text=_NO_EFFECT)
-    text = await _describe(platform, call, events, receipt) or "The network has confirmed it."
     time = (await client.block(receipt.block_number)).time
+    if events[0].name == "Traded":
+        earlier = Tally(frozenset(parse_clusters(clusters) if clusters else ()), units, usd6)
+        return wallet_answer(
+            **mined, hasSucceeded=True, time=time, **_traded(call, receipt, earlier)
+        )
+    text = await _describe(platform, call, events, receipt) or "The network has confirmed it."
     lease = events[0].fields.get("leaseId")
     return wallet_answer(**mined, hasSucceeded=True, text=text, time=time, lease=lease)
+
+
+def _traded(call: Call, receipt: TransactionReceipt, earlier: Tally) -> dict[str, object]:
+    """Add all trades of a transaction, which may be a batch, to the order's earlier ones."""
+    buys = call.expected[0].fields["buyer"] == call.account
+    own = ExpectedEvent(call.contract, "Traded", {"buyer" if buys else "seller": call.account})
+    tally = earlier.plus(own.in_receipt(receipt))
+    clusters = ",".join(map(str, tally.cluster_ids))
+    return {
+        "text": tally.describe(buys=buys),
+        "tally": {"clusters": clusters, "units": str(tally.units), "usd6": str(tally.usd6)},
+    }
 
 
 @routes.wallet("/obstacle")
@@ -363,13 +384,6 @@ async def _describe(  # noqa: C901 - a flat table of cases
             return f"You paid {price(events[0].fields['amountUsd6'])} to the lenders."
         case "Facility":
             return loan_messages.describe_outcome(events[0])
-        case "ShareMarket" if events[0].name == "Traded":
-            # A batch takes several offers. Each of its calls gets the same text.
-            side = "buyer" if events[0].fields["buyer"] == call.account else "seller"
-            trades = ExpectedEvent(call.contract, "Traded", {side: call.account}).in_receipt(
-                receipt
-            )
-            return "\n".join(trade_messages.describe_outcome([log], call.account) for log in trades)
         case "ShareMarket" | "ShareLoans" if events[0].name == "OfferPosted":
             return "Your offer is posted."
         case "ShareMarket" | "ShareLoans" if events[0].name == "OfferCancelled":

@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING
 
 import click
 
-from rackstream.domain.formatting import counted, price
 from rackstream.kit.cli.nouns import Noun
 from rackstream.kit.cli.options import InputFile, SixDecimals, Wallet
 
@@ -196,6 +195,7 @@ async def buy(run: Run, dollars: int, operator_cap: int, max_premium: int, name:
     from rackstream.invest.portfolios.plans import Purchase, PurchasePlanner
     from rackstream.invest.portfolios.reader import PortfolioReader
     from rackstream.invest.portfolios.schemas import purchase_answer
+    from rackstream.invest.trades.tally import Tally
 
     planner = PurchasePlanner(PortfolioReader(run.platform))
     purchase = Purchase(run.address, dollars, operator_cap, max_premium, name)
@@ -205,7 +205,6 @@ async def buy(run: Run, dollars: int, operator_cap: int, max_premium: int, name:
     async def replan() -> Plan:
         return await planner.plan(await planner.propose(purchase))
 
-    await run.send(replace(await planner.plan(proposal), replan=replan))
-    if proposal.takes:
-        clusters = counted(len(proposal.takes), "cluster")
-        run.say(f"You bought shares of {clusters} for {price(proposal.cost_usd6)}.")
+    sent = await run.send(replace(await planner.plan(proposal), replan=replan))
+    if trades := sent.events(run.platform.contract("ShareMarket"), "Traded"):
+        run.say(Tally().plus(trades).describe(buys=True))

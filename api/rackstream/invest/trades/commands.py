@@ -240,9 +240,9 @@ async def _trade(
     taker: Address | None,
     again: bool,
 ) -> None:
-    from rackstream.invest.trades.messages import describe_outcome
     from rackstream.invest.trades.orders import Order, cost_of, units_of
     from rackstream.invest.trades.plans.planner import OfferDraft
+    from rackstream.invest.trades.tally import Tally
 
     if (shares is None) == (dollars is None):
         raise click.UsageError(f"give either {option('shares')} or {option('dollars')}")
@@ -267,8 +267,8 @@ async def _trade(
         )
     order = Order(cluster_id, not is_sale, amount, is_in_dollars=dollars is not None)
     plan, takes = await _planner(run).order(run.address, order)
-    for event in (await run.send(plan, again=again)).events(run.platform.contract("ShareMarket")):
-        run.say(describe_outcome([event], run.address))
+    if trades := (await run.send(plan, again=again)).events(run.platform.contract("ShareMarket")):
+        run.say(Tally().plus(trades).describe(buys=order.is_purchase))
     run.report(units=str(units_of(takes)), amountUsd6=cost_of(takes))
 
 
@@ -279,11 +279,17 @@ def _planner(run: Run) -> TradePlanner:
 
 
 async def _send(run: Run, plan: Plan, again: bool = False) -> None:
-    from rackstream.invest.trades.messages import describe_outcome
+    from rackstream.invest.trades.reader import short_id
+    from rackstream.invest.trades.tally import Tally
 
     sent = await run.send(plan, again=again)
     (event,) = sent.events(run.platform.contract("ShareMarket"))
     fields = {
         name: event.fields[name] for name in ("offerId", "amountUsd6") if name in event.fields
     }
-    run.say(describe_outcome([event], run.address), **fields)
+    if event.name == "Traded":
+        text = Tally().plus([event]).describe(buys=event.fields["buyer"] == run.address)
+    else:
+        verb = "posted" if event.name == "OfferPosted" else "cancelled"
+        text = f"Offer {short_id(event.fields['offerId'])} is {verb}."
+    run.say(text, **fields)

@@ -1,18 +1,17 @@
 """Builds user-facing sentences about trades: summaries, price warnings and refusals."""
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from typing import Final
 
 from rackstream.base.option_names import uses_keywords
-from rackstream.chain.contracts import DecodedEvent
 from rackstream.chain.explain import HOW_TO_APPLY, Reverts
 from rackstream.chain.plan import Summary
 from rackstream.domain.errors import Conflict
 from rackstream.domain.formatting import UNIT, at_least, cents, cents_down, price, shares, utc
 from rackstream.domain.formatting import share_count as share_count
 from rackstream.domain.terms import Risk, grave_risk, restatement
-from rackstream.domain.types import EPOCH_SECONDS, Address
+from rackstream.domain.types import EPOCH_SECONDS
 from rackstream.invest.trades.contract import ShareOffer
 from rackstream.invest.trades.orders import Order, Take, average_of, cost_of, units_of
 from rackstream.invest.trades.reader import PostedShareOffer, Quotes, short_id
@@ -192,20 +191,6 @@ def _lot(offer: ShareOffer, units: int) -> str:
         f"{share_count(units)} of cluster {offer.cluster_id} at {price(offer.price_usd6)} each,"
         f" {price(offer.quote_usd6(units))} in all"
     )
-
-
-def describe_outcome(events: Iterable[DecodedEvent], account: Address) -> str:
-    """Describe what a ShareMarket transaction did for `account`, from its events."""
-    for event in events:
-        fields = event.fields
-        if event.name == "Traded":
-            buys = fields["buyer"] == account
-            verb = "bought" if buys else "sold"
-            amount = total(fields["amountUsd6"], buys=buys)
-            return f"You {verb} {share_count(fields['shares'])} for {amount}."
-        verb = "posted" if event.name == "OfferPosted" else "cancelled"
-        return f"Offer {short_id(fields['offerId'])} is {verb}."
-    return "The network has confirmed it."
 
 
 def _offer_is_gone(offer_id: str, reason: str) -> str:

@@ -65,6 +65,7 @@ const batches = (() => {
   /** The outcome of the batch's `last` call, with the results of the others, or with the reason of its failure. */
   const outcomeOf = async (job, step, last) => {
     if (!last.hasSucceeded) return { ...last, text: await obstacleOf(job, step) ?? last.text };
+    if (last.tally) return last;
     const others = await Promise.all(step.calls.slice(0, -1).filter((call) => !call.isApproval)
       .map(({ to, data }) => wallet.ask(`/portfolio/${job.owner}/transaction/${last.hash}?${new URLSearchParams({ to, data })}`).catch(() => ({}))));
     return { ...last, text: [...new Set([...others, last].filter((one) => one.hasSucceeded).map(({ text }) => text))].join('\n') };

@@ -10,9 +10,9 @@ const unconfirmed = (() => {
   const forget = (order) => wallet.stored(keyOf(order), null);
 
   /** Asks the server once what the chain says of a step. Without an outcome, `since` is where the search goes on. */
-  const lookUp = async (owner, { step, hash, watch: { since, sender, nonce } }) => {
+  const lookUp = async (owner, { step, hash, watch: { since, sender, nonce, tally } }) => {
     const { to, data } = step.calls?.at(-1) ?? step;
-    const outcome = await wallet.ask(`/portfolio/${owner}/transaction/${hash}?${new URLSearchParams({ to, data, since, sender, nonce })}`);
+    const outcome = await wallet.ask(`/portfolio/${owner}/transaction/${hash}?${new URLSearchParams({ to, data, since, sender, nonce, ...tally })}`);
     if (outcome.block) rememberBlock(outcome.block);
     return outcome;
   };

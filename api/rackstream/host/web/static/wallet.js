@@ -488,15 +488,17 @@ const wallet = (() => {
     };
 
     /** Polls a step's outcome. The server also finds it under another hash, or its cancellation, in the blocks after `since`. */
-    const follow = async (step, hash, { since, sender, nonce, batchId }) => {
+    const follow = async (step, hash, { since, sender, nonce, tally, batchId }) => {
       const sentAt = performance.now();
       let isDoubtShown = false;
       for (let wait = POLL_MS; performance.now() - sentAt < GIVE_UP_MS && !attempt.isDismissed; wait = Math.min(wait * 1.5, MAX_POLL_MS)) {
         const status = batchId ? await batches.statusOf(forBatch(), batchId) : { hash };
         hash = status.hash ?? NO_HASH;
-        const outcome = await unconfirmed.lookUp(owner, { step, hash, watch: { since, sender, nonce } }).catch(() => ({}));
+        const outcome = await unconfirmed.lookUp(owner, { step, hash, watch: { since, sender, nonce, tally } }).catch(() => ({}));
         if (outcome.block && !step.isApproval) forget();
         if (outcome.isCancelled) throw new Halt('You cancelled it in your wallet. Only the network fee was paid.');
+        // A tally includes the earlier steps.
+        if (outcome.tally) earlier = '';
         if (outcome.block) return batchId ? batches.outcomeOf(forBatch(), step, outcome) : outcome;
         since = outcome.since ?? since;
         if (status.isDoubtful && !isDoubtShown) {
@@ -545,7 +547,7 @@ const wallet = (() => {
         query.set('signer', from);
         query.set('batch', job.batch ?? await batches.mode(provider, from));
       }
-      for (let last = null, outcome = { block: 0 }; ;) {
+      for (let last = null, outcome = { block: 0 }, tally; ;) {
         const step = await nextStep(from, query);
         // A wallet that answers an earlier attempt late must not get a second transaction.
         if (!isShown()) return null;
@@ -565,7 +567,7 @@ const wallet = (() => {
         await checkNetwork();
         say('signing', isTestAccount ? 'Signing.' : `${step.action}\n${step.paymaster ? 'The platform pays the network fee. ' : ''}Check this in your wallet and sign. Nothing is sent before you do.`);
         const isBatch = step.paymaster || step.calls.length > 1;
-        const watch = { since: Math.max(newest.block, outcome.block), sender: step.paymaster ? '' : from, nonce: newest.nonce };
+        const watch = { since: Math.max(newest.block, outcome.block), sender: step.paymaster ? '' : from, nonce: newest.nonce, tally };
         const remember = (hash) => {
           underWay({ ...order(), step, hash, watch, earlier, path: location.pathname, anchor: place.closest('[id]')?.id, at: Date.now() });
           if (isGuarded && !step.isApproval) unconfirmed.note(order(), { step, hash, watch });
@@ -593,6 +595,7 @@ const wallet = (() => {
         else {
           earlier = joined(earlier, outcome.text);
           minedIn = outcome.block;
+          ({ tally } = outcome);
         }
         if (!isTestAccount) await catchUp(outcome.block);
         last = step;
