@@ -36,6 +36,11 @@ class Outage(NamedTuple):
     def lost_gpu_seconds(self) -> int:
         return self.gpu_time.contracted_gpu_seconds - self.gpu_time.available_gpu_seconds
 
+    @property
+    def is_total(self) -> bool:
+        """Whether 90 % of the GPU time was lost. Even a blackout begins and ends within an hour."""
+        return 10 * self.lost_gpu_seconds >= 9 * self.gpu_time.contracted_gpu_seconds
+
 
 def is_down(hour: ClusterFigures) -> bool:
     """Whether less than half of an hour's GPU time was available."""

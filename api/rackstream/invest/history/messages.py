@@ -89,7 +89,7 @@ def _describe(outage: Outage, cause: Curtailment | None) -> str:
     if outage.seconds >= 2 * DAY_SECONDS:
         length = counted(outage.seconds // DAY_SECONDS, "day")
     days = describe_hours(range(outage.start // EPOCH_SECONDS, outage.end // EPOCH_SECONDS))
-    kind = "Partial outage" if outage.gpu_time.available_gpu_seconds else "Outage"
+    kind = "Outage" if outage.is_total else "Partial outage"
     lost = counted(-(-outage.lost_gpu_seconds // EPOCH_SECONDS), "GPU-hour")
     if cause is None:
         return f"{kind} of {length}: {days}. {lost} lost."

@@ -64,7 +64,7 @@ def describe_extension(
     if not expiries:
         return "You cannot extend the lease unless the operator makes a new offer"
     until = min(max(expiries), end * EPOCH_SECONDS)
-    return f"You can extend the lease until {utc(until)}, while GPUs are left"
+    return f"If GPUs are left, you can order an extension before {utc(until)}"
 
 
 def warn_curtailments(curtailments: Iterable[Curtailment], hours: range) -> Iterator[Risk]:

@@ -133,7 +133,7 @@ def _describe_session(session: Session, *, is_payer: bool) -> str:
     key = "the payer's own key" if is_payer else f"session key {session.key}"
     line = f"{key} at gateway {session.gateway}: spent {price(session.collected_usd6)}"
     if not is_payer:
-        end = f"expires {utc(session.expires_at)}" if session.expires_at else "revoked"
+        end = f"valid until {utc(session.expires_at)}" if session.expires_at else "revoked"
         line += f" of {price(session.limit_usd6)}, {end}"
     if session.locked_usd6:
         line += f", {price(session.locked_usd6)} locked until {utc(session.locked_until)}"

@@ -260,7 +260,7 @@ def test_rent__order_uses_up_the_offer__says_that_it_cannot_be_extended(record, 
         order = customer.address, posted.short_id, gpus, 48
         return " ".join(record.read(lambda platform: plans.plan_rental(platform, *order)).terms)
 
-    assert f"You can extend the lease until {utc(posted.offer.expires_at)}" in terms(gpus=2)
+    assert f"you can order an extension before {utc(posted.offer.expires_at)}" in terms(gpus=2)
     assert "You cannot extend the lease unless the operator makes a new offer" in terms(gpus=3)
 
 

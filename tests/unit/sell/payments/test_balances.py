@@ -159,7 +159,7 @@ def test_balance__keys_locks_and_a_withdrawal__are_listed_newest_first(
         f"  the payer's own key at gateway {gateway}: spent $0.00, $3.00 locked until 2"
     )
     assert session_key.startswith(
-        f"  session key {key.address} at gateway {gateway}: spent $0.00 of $2.00, expires 2099"
+        f"  session key {key.address} at gateway {gateway}: spent $0.00 of $2.00, valid until 2099"
     )
     document = terminal.json("payment balance", customer)
     assert document["withdrawableUntil"] == document["withdrawableAt"] + DAY
