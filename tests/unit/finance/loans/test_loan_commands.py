@@ -44,6 +44,21 @@ def test_book_value__loan_is_drawn__stays(opened, terminal, holder):
     assert 0 <= before - book_usd6() < USD
 
 
+def test_read_loans__lending_closes_with_a_part_lent__the_rest_lapses(opened, terminal, record):
+    async def read(platform):
+        return await loan_reader.read_loans(platform, 1, await platform.client.block())
+
+    opened.scenario.give_usd(opened.lender, PRINCIPAL)
+    terminal.ok("loan fund 1 --amount 25000", opened.lender)
+    before = record.read(read)
+    closes_at = before.loans[0].state.starts_at
+    travel_to(closes_at + 1)
+    after = record.read(read)
+
+    assert (before.undrawn_usd6, before.lapsed) == (75_000 * USD, ())
+    assert (after.undrawn_usd6, after.lapsed) == (0, ((closes_at, 75_000 * USD),))
+
+
 def test_fund__loan_not_open__is_refused(terminal, relayer):
     assert "the loan is not open" in terminal.refused("loan fund 1 --amount 100000", relayer)
 
