@@ -176,7 +176,7 @@ async def sell_cluster(story):
     await expect(page.locator(".proposal .tag")).to_have_text("Proposed")
 
     for days, name, link, button, outcome in (
-        (3, HOLDER, "Open the vote", "For", "votes count: for"),
+        (3, HOLDER, "See the proposal", "For", "votes count: for"),
         (7, HOLDER, "Execute the result", "Execute the result", "is executed"),
         (1, BUYER, "See the sale", "Pay and open the auction", "is executed"),
     ):

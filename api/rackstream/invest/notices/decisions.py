@@ -76,18 +76,18 @@ def _warn_request(course: Course, now: int) -> Notice:
 
 
 def _warn_vote(course: Course) -> Iterator[Notice]:
+    """Most readers have nothing to do, so these notices ask for nothing. `for_voter` does."""
     if (proposal := course.proposal) is None:
         return
     cluster_id = course.cluster_id
     key = course.id[:10]
     begins = proposal.snapshot_at
     ends = proposal.ends_at
+    action = _see(course, "See the proposal")
     if course.stage is Stage.PROPOSED:
         text = f"Only shares that are delegated by {utc(begins)} can vote on: {_subject(course)}"
-        action = _see(course, "Delegate", course.command)
         yield Notice(Kind.DELEGATION, WARNING, cluster_id, text, action, deadline=begins, key=key)
     text = f"Holders vote from {utc(begins)} to {utc(ends)} on: {_subject(course)}"
-    action = _see(course, "Open the vote")
     yield Notice(Kind.VOTE, WARNING, cluster_id, text, action, deadline=ends, key=key)
 
 

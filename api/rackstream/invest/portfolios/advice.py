@@ -92,19 +92,31 @@ def for_voter(
 ) -> Iterator[Notice]:
     """Adapt the notices about votes to one holder. Drop or downgrade those that need no action. In
     the clusters in `pledged`, add a hint that shares used as collateral cannot vote."""
-    asked = {vote.course.id[:10] for vote in waiting}
+    asked = {vote.course.id[:10]: vote for vote in waiting}
     pending = {notice.key for notice in notices if notice.kind is Kind.DELEGATION}
     for notice in notices:
-        if notice.kind is Kind.VOTE and notice.key not in asked | pending:
-            action = notice.action._replace(label="See the proposal")
+        if vote := asked.get(str(notice.key)):
+            notice = _as_request(notice, vote)
+        if notice.kind is Kind.VOTE and not (vote or notice.key in pending):
             text = f"{notice.text} You have no vote to cast."
-            yield replace(notice, severity=INFO, text=text, action=action, deadline=None)
+            yield replace(notice, severity=INFO, text=text, deadline=None)
         elif notice.kind in (Kind.DELEGATION, Kind.OBJECTION) and notice.cluster_id in pledged:
             hint = "Shares in your loan wallet count only if you repay and release them first."
             action = notice.action
-            if notice.kind is Kind.DELEGATION and notice.key not in asked:
+            if notice.kind is Kind.DELEGATION and not vote:
                 # The holder has nothing else to delegate.
                 action = see_loan(pledged[ClusterId(notice.cluster_id or 0)])
             yield replace(notice, text=f"{notice.text} {hint}", action=action)
-        elif notice.kind is not Kind.DELEGATION or notice.key in asked:
+        elif notice.kind is not Kind.DELEGATION or vote:
             yield notice
+
+
+def _as_request(notice: Notice, vote: WaitingVote) -> Notice:
+    """Ask for the step that this holder has yet to take, if the notice is about that step."""
+    if notice.kind is Kind.DELEGATION:
+        action = notice.action._replace(label="Delegate", command=vote.course.command or "")
+        return replace(notice, headline="Delegate to vote", action=action)
+    if notice.kind is Kind.VOTE and not vote.must_delegate:
+        action = notice.action._replace(label="Open the vote")
+        return replace(notice, headline="Vote", action=action)
+    return notice

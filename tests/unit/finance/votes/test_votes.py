@@ -48,6 +48,7 @@ def test_vote__holders_replace_the_operator__the_keeper_carries_it_out(
     proposal = proposal_in(terminal.ok(line, holder))
     assert f"You proposed this as {proposal}" in terminal.ok(line, holder)
     assert "Delegate to vote" in terminal.ok(f"portfolio view {other_holder}")
+    assert "Delegate to vote" not in terminal.ok("cluster view 1")
     assert "Voting begins" in terminal.refused(f"vote cast 1 {proposal} for", holder)
 
     # Voting begins. `other_holder` has not delegated in time, so only `holder` can vote.

@@ -83,7 +83,7 @@ def test_update__deadline_nears_and_moves__reminds_each_time(check_at, webhook):
     vote = replace(VOTE, deadline=10 * DAY)
     for day, expected in {0: 1, 2: 0, 3: 1, 7: 0, 8: 1, 9.9: 1, 9.95: 0}.items():
         assert messages_sent(vote, day) == expected, day
-    assert webhook.titles[-1] == "Reminder: Cluster 1: Vote"
+    assert webhook.titles[-1] == "Reminder: Cluster 1: Proposal"
 
     postponed = replace(VOTE, deadline=30 * DAY)
     assert messages_sent(postponed, day=10) == 0
@@ -106,7 +106,7 @@ def test_update__notice_names_new_steps__sends_each_once(check_at, webhook):
         notice = replace(VOTE, text=f"Step: {step}.", step=step)
         check_at(0, alarm_of(notice, owner="0x", now=0))
 
-    assert webhook.titles == ["Cluster 1: Vote"] * 3
+    assert webhook.titles == ["Cluster 1: Proposal"] * 3
 
 
 def test_deliver__one_destination_fails__retries_only_that_one(
@@ -120,7 +120,7 @@ def test_deliver__one_destination_fails__retries_only_that_one(
         webhook.status = 200
         assert check_at(1, alarm, urls=[webhook.url, url])
 
-    assert webhook.titles == [mail["Subject"] for mail in mails] == ["Cluster 1: Vote"]
+    assert webhook.titles == [mail["Subject"] for mail in mails] == ["Cluster 1: Proposal"]
     assert "s3cret" not in str(capfd.readouterr()) + caplog.text + (tmp_path / "state").read_text()
 
 
