@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from rackstream.chain.contracts import DecodedEvent
 from rackstream.chain.views import WaterfallState
-from rackstream.domain.formatting import UNIT, at_least, cents, dollars, price, utc
+from rackstream.domain.formatting import UNIT, at_least, cents, dollars, price, utc, whole_dollars
 from rackstream.finance.auctions.reader import Appraisal, Sale, Stage
 from rackstream.finance.auctions.schedule import CALL_CLOSING_SECONDS
 from rackstream.finance.auctions.waiting import MIN_USD6, WaitingMoney
@@ -126,9 +126,7 @@ def list_waiting(money: WaitingMoney) -> str:
         "undistributed income": money.undistributed_usd6,
     }
     return "; ".join(
-        f"{dollars(usd6, decimals=0)} of {name}"
-        for name, usd6 in amounts.items()
-        if usd6 >= MIN_USD6
+        f"{whole_dollars(usd6)} of {name}" for name, usd6 in amounts.items() if usd6 >= MIN_USD6
     )
 
 

@@ -25,8 +25,8 @@ STATE_WORDS: Final = {
     OfferingState.NONE: "not offered",
     OfferingState.OPEN: "open for subscriptions",
     OfferingState.ALLOTTING: "closed; shares are being issued",
-    OfferingState.SOLD: "sold",
-    OfferingState.SETTLED: "sold and delivered",
+    OfferingState.SOLD: "closed; shares are issued",
+    OfferingState.SETTLED: "delivered",
     OfferingState.FAILED: "failed; subscribers get back what is in escrow",
 }
 

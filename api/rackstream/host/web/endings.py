@@ -10,17 +10,20 @@ from rackstream.finance.loans.reader.loans import LoansReading
 from rackstream.invest.notices.reader import NoticeReader
 from rackstream.kit.web.site import Site
 from rackstream.own.clusters.reader.blocks import BlockReader, ClusterReading
+from rackstream.own.clusters.reader.figures import paid_to_holders
 
 
 class Ending(NamedTuple):
     """A cluster that is in default, at auction or retired. The amounts are the holders' totals in a
-    retired cluster; `invested_usd6` is 0 if it had no offering, or a token issue."""
+    retired cluster; `invested_usd6` is 0 if it had no offering, or a token issue. `received_usd6`
+    includes `to_stream_usd6`."""
 
     loans: LoansReading | None
     sale: Sale | None
     is_retired: bool = False
     invested_usd6: int = 0
     received_usd6: int = 0
+    to_stream_usd6: int = 0
 
 
 async def read_ending(site: Site, reading: BlockReader, cluster: ClusterReading) -> Ending | None:
@@ -42,7 +45,11 @@ async def read_ending(site: Site, reading: BlockReader, cluster: ClusterReading)
         subscribed_usd6 = cluster.share.supply * offering.terms.price_usd6 // UNIT
         invested_usd6 = subscribed_usd6 * gpus.accepted_gpus // gpus.planned_gpus
     proceeds_usd6 = await totals.proceeds(site.platform, cluster.id).state(block.number)
-    received_usd6 = cluster.income.holders_assigned + proceeds_usd6
     return Ending(
-        loans, sale, is_retired=True, invested_usd6=invested_usd6, received_usd6=received_usd6
+        loans,
+        sale,
+        is_retired=True,
+        invested_usd6=invested_usd6,
+        received_usd6=cluster.income.holders_assigned + proceeds_usd6,
+        to_stream_usd6=paid_to_holders(cluster.share, block.time).to_come,
     )

@@ -92,7 +92,7 @@ def warn_state(cluster: ClusterReading, unbooked_usd6: int = 0) -> Iterator[Noti
         yield Notice(Kind.SUSPENDED, WARNING, cluster.id, text, action)
     action = see(cluster.id, "See the last measured hours", "#machine", "cluster uptime")
     epoch = reports.meters.epoch or cluster.registered.first_epoch - 1
-    held = "the highest possible running cost is held back from its income"
+    held = "new income is held back for the highest possible running cost"
     if reports.is_disputed:
         text = f"Metrics of this cluster are disputed: until the arbiter has decided, {held}."
         yield Notice(Kind.DISPUTED, WARNING, cluster.id, text, action, key=epoch)

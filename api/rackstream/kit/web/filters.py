@@ -140,6 +140,7 @@ FILTERS = {
     "price": price,
     "money": formatting.cents_down,
     "whole_dollars": formatting.whole_dollars,
+    "nearest_dollar": formatting.nearest_dollar,
     "rough_dollars": rough_dollars,
     "rough_shares": formatting.rough_shares,
     "rough_share_count": formatting.rough_share_count,

@@ -37,8 +37,8 @@ def test_trouble__from_late_to_sold__announces_what_the_sale_pays(
     assert dollars_after("Who would get", page()) == pytest.approx(floor_usd6, abs=100 * USD)
 
     # With a bid, each portfolio announces what closing the auction then pays.
-    recorded_scenario.give_usd(holder, 250_000 * USD)
-    terminal.ok("auction bid 1 --amount 250000", holder)
+    recorded_scenario.give_usd(holder, 250_001 * USD)
+    terminal.ok("auction bid 1 --amount 250000.57", holder)
     days_later(29)
     call_last(terminal)
     for_holder = dollars_after("You would get", page(f"/portfolio/{holder}"))
@@ -48,7 +48,7 @@ def test_trouble__from_late_to_sold__announces_what_the_sale_pays(
     capital = recorded_scenario.system.capital
     assert for_holder == pytest.approx(capital.claimableCapitalUsd6(1, holder), abs=USD)
     assert for_lender == pytest.approx(financed_cluster.facility.loan().repaidUsd6, abs=USD)
-    assert "Who got $250,000" in page()
+    assert "Who got $250,001" in page()
     assert "Replace the sponsor" in page("/cluster/1/votes")
     assert "Replace the operator" not in page("/cluster/1/votes")
 

@@ -95,7 +95,7 @@ def _with_worth(position: Position, holding: Holding, sheet: BalanceSheet) -> Po
     unimpaired_usd6, _ = holding.worth_down(replace(sheet, forced_sale_usd6=None))
     accrued_usd6 = holding.accrued_down(sheet)
     if position.units and not sheet.accrued.is_known:
-        position = position.with_note("The cluster’s income is not known yet.")
+        position = position.with_note("The cluster’s earned income is not known yet.")
     return replace(
         position,
         worth_usd6=worth_usd6,
