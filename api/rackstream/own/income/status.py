@@ -9,7 +9,7 @@ from pydantic import Field
 from rackstream.base.schemas import Model, Row
 from rackstream.domain.formatting import counted, dollars, short
 from rackstream.domain.revenue.ledger.status import IncomeStatus, LateCustomer, State
-from rackstream.domain.types import BPS, EPOCH_SECONDS
+from rackstream.domain.types import EPOCH_SECONDS
 
 _GAPS_NAMED: Final = 3
 
@@ -106,10 +106,7 @@ def status_details(status: IncomeStatus) -> list[str]:
 
 def _describe_late(late: LateCustomer) -> Iterator[str]:
     sender = f" from {short(late.sender)}" if late.sender else ""
-    yield (
-        f"The late payer brings {round(100 * late.part_bps / BPS)} % of the rent, about"
-        f" {dollars(late.per_day_usd6, decimals=0)} a day{sender}."
-    )
+    yield f"The late payer brings about {dollars(late.per_day_usd6, decimals=0)} a day{sender}."
     yield (
         f"It has paid up to {describe_day(late.paid_until - 1)}, and was due to pay again on"
         f" {describe_day(late.due_at)}."

@@ -6,7 +6,7 @@ from enum import StrEnum
 from rackstream.domain.revenue.ledger.awaited import Awaited
 from rackstream.domain.revenue.ledger.ledger import Ledger
 from rackstream.domain.revenue.ledger.thresholds import STARTING_DAYS, WINDOW_HOURS
-from rackstream.domain.types import BPS, DAY_HOURS, EPOCH_SECONDS, Address
+from rackstream.domain.types import DAY_HOURS, EPOCH_SECONDS, Address
 
 
 class State(StrEnum):
@@ -24,14 +24,13 @@ class LateCustomer:
 
     Attributes:
         sender: The account that sent its last payment. Often the operator passes payments on.
-        per_day_usd6, part_bps: Its usual rent, and that as a part of all rent.
+        per_day_usd6: Its usual rent.
         paid_until, due_at: The end of its paid period, and when its next payment was due.
         unreported_days: The days since `paid_until` that have no final reports.
     """
 
     sender: Address | None
     per_day_usd6: int
-    part_bps: int
     paid_until: int
     due_at: int
     unreported_days: int
@@ -107,7 +106,6 @@ def _late_customer(ledger: Ledger, overdue: Awaited) -> LateCustomer:
     return LateCustomer(
         sender=senders.pop() if len(senders) == 1 else None,
         per_day_usd6=int(overdue.rate * DAY_HOURS),
-        part_bps=int(overdue.part * BPS),
         paid_until=overdue.hours.stop * EPOCH_SECONDS,
         due_at=overdue.due_in * EPOCH_SECONDS,
         unreported_days=(len(unpaid) - len(ledger.work.reports(unpaid))) // DAY_HOURS,
