@@ -16,13 +16,14 @@ from rackstream.own.clusters.reader.figures import paid_to_holders
 class Ending(NamedTuple):
     """A cluster that is in default, at auction or retired. The amounts are the holders' totals in a
     retired cluster; `invested_usd6` is 0 if it had no offering, or a token issue. `received_usd6`
-    includes `to_stream_usd6`."""
+    includes the two amounts after it."""
 
     loans: LoansReading | None
     sale: Sale | None
     is_retired: bool = False
     invested_usd6: int = 0
     received_usd6: int = 0
+    proceeds_usd6: int = 0
     to_stream_usd6: int = 0
 
 
@@ -51,5 +52,6 @@ async def read_ending(site: Site, reading: BlockReader, cluster: ClusterReading)
         is_retired=True,
         invested_usd6=invested_usd6,
         received_usd6=cluster.income.holders_assigned + proceeds_usd6,
+        proceeds_usd6=proceeds_usd6,
         to_stream_usd6=paid_to_holders(cluster.share, block.time).to_come,
     )

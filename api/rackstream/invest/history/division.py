@@ -100,8 +100,7 @@ class Division:
         return 2 if total_usd6 >= CENT else 6
 
     def _rounded(self, usd6: int) -> int:
-        """Somebody receives each amount, so its cents are rounded towards zero."""
+        """Somebody receives each amount, so its cents are rounded down, as in a statement."""
         if self._decimals == 0:
             return nearest_dollar(usd6)
-        size = floor_cent(abs(usd6)) if self._decimals == 2 else abs(usd6)
-        return size if usd6 > 0 else -size
+        return floor_cent(usd6) if self._decimals == 2 else usd6

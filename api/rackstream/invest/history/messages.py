@@ -7,6 +7,7 @@ from rackstream.domain.formatting import (
     cents,
     counted,
     dollars,
+    floor_cent,
     rounding_down,
     whole_dollars,
     yearly,
@@ -39,8 +40,7 @@ def describe_timing(history: History) -> str:
 
 
 def columns_of(periods: Sequence[Period]) -> dict[str, list[str]]:
-    """Format the periods' figures by column. Credits, debt and rounding appear only if there are
-    any."""
+    """Format the periods' figures by column. Rare columns appear only if they have a figure."""
     roundings_usd6 = [rounding_down(recipients_usd6([period]).values()) for period in periods]
     columns = {
         "Uptime": [_percent(period.gpu_time.availability_bps) for period in periods],
@@ -50,9 +50,10 @@ def columns_of(periods: Sequence[Period]) -> dict[str, list[str]]:
         ],
         "Income": [dollars(period.income_usd6) for period in periods],
         "Credits": [dollars(period.credits_usd6) for period in periods],
+        "From the sale": [dollars(period.from_sale_usd6) for period in periods],
         "Costs": [dollars(period.costs_usd6) for period in periods],
         "Lenders": [dollars(period.lenders_usd6) for period in periods],
-        "Reserve": [dollars(period.reserve_usd6) for period in periods],
+        "Reserve": [dollars(floor_cent(period.reserve_usd6)) for period in periods],
         "Holders": [dollars(period.holders_usd6) for period in periods],
         "Rounding": list(map(dollars, roundings_usd6)),
         "Income per share": [cents(period.per_share_usd6) for period in periods],
@@ -62,6 +63,8 @@ def columns_of(periods: Sequence[Period]) -> dict[str, list[str]]:
         del columns["Lenders"], columns["Debt"]
     if not any(period.credits_usd6 for period in periods):
         del columns["Credits"]
+    if not any(period.from_sale_usd6 for period in periods):
+        del columns["From the sale"]
     if not any(roundings_usd6):
         del columns["Rounding"]
     return columns

@@ -254,7 +254,7 @@ class Position:
             book_usd6=valued(self.book_usd6),
             bid_usd6=floor_cent(self.bid_usd6),
             worth_usd6=valued(self.worth_usd6),
-            value_usd6=valued(self.current_value_usd6),
+            value_usd6=valued(self.worth_usd6) + floor_cent(self.waiting_usd6),
             gain_usd6=nearest_cent(self.worth_usd6 + self._net_cash_usd6 - self.transferred_usd6),
         )
 

@@ -5,7 +5,7 @@ from datetime import datetime, timedelta
 from typing import Any, Final
 
 from rackstream.base.schemas import BigInteger, Row
-from rackstream.domain.formatting import at_least, counted, dollars
+from rackstream.domain.formatting import at_least, counted, dollars, rounding_down
 from rackstream.kit.cli.accounts import alias_of
 from rackstream.kit.cli.json_output import plain
 from rackstream.library.reports.shortcut_result import ShortcutResult
@@ -131,5 +131,8 @@ class SoldCluster(ShortcutResult):
 
 
 def _who_got(lenders_usd6: int, operator_usd6: int, holders_usd6: int) -> str:
-    lenders, operator, holders = map(dollars, (lenders_usd6, operator_usd6, holders_usd6))
-    return f"Lenders got {lenders}, the operator {operator}, and holders {holders}."
+    amounts_usd6 = lenders_usd6, operator_usd6, holders_usd6
+    lenders, operator, holders = map(dollars, amounts_usd6)
+    text = f"Lenders got {lenders}, the operator {operator}, and holders {holders}."
+    rest_usd6 = rounding_down(amounts_usd6)
+    return f"{text} Rounding: {dollars(rest_usd6)}." if rest_usd6 else text

@@ -2,11 +2,14 @@
 
 import re
 from decimal import Decimal
+from unittest.mock import Mock
 
 import pytest
 
 from rackstream.domain.formatting import dollars, nearest_dollar
+from rackstream.domain.revenue.ledger.work import GpuTime
 from rackstream.invest.history.division import Division, Part
+from rackstream.invest.history.messages import columns_of
 from tests.support.contracts.scenario import SHARE, USD
 from tests.support.features.owners import call_last, days_later, deployment, financed_cluster, get  # noqa: F401
 from tests.support.website.pages import dollars_after, text_of
@@ -87,6 +90,25 @@ def test_division__amounts_that_do_not_add_up__keep_their_own_rounding(
 
     assert list(division.steps) == [Part.OPERATOR, Part.ROUNDING]
     assert (division.received, *division.steps.values(), division.holders) == shown
+
+
+def test_columns_of__reserve_is_paid_out__the_row_adds_up():
+    period = Mock(
+        gpu_time=GpuTime.sum_of([]),
+        income_usd6=933_514_000,
+        costs_usd6=249_996_000,
+        lenders_usd6=130_266_000,
+        reserve_usd6=-860_064_000,
+        holders_usd6=1_413_316_000,
+        **dict.fromkeys(
+            ("rent_usd6", "credits_usd6", "from_sale_usd6", "per_share_usd6", "debt_usd6"), 0
+        ),
+    )
+
+    columns = columns_of([period])
+
+    parts = ("Costs", "Lenders", "Reserve", "Holders", "Rounding")
+    assert sum(Decimal(re.sub("[$,]", "", columns[name][0])) for name in parts) == Decimal("933.51")
 
 
 def test_record__money_waits_at_both_ends_of_the_span__adds_up(

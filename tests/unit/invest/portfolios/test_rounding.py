@@ -85,6 +85,13 @@ def test_terms__any_portfolio__lead_from_the_value_to_the_gain(holding, others):
     assert shown.terms.get("+ Rounding", shown.terms.get("− Rounding", 0)) <= USD // 20
 
 
+@given(_HOLDINGS)
+def test_shown__any_holding__has_the_value_of_its_worth_and_its_claims(holding):
+    parts = rounded(holding.worth_usd6, ROUND_HALF_UP), rounded(holding.waiting_usd6, ROUND_FLOOR)
+
+    assert holding.shown.value_usd6 == sum(parts) * USD
+
+
 @given(st.integers(USD, 90 * USD), st.integers(0, 90 * USD))
 def test_explain_gain__any_income__says_earned_as_the_table_does(income_usd6, worth_usd6):
     position = Position(
