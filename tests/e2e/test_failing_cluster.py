@@ -240,25 +240,29 @@ def on_terminal(portfolio, cluster):
     }
 
 
+def by_rest(visitor, holder):
+    total = visitor.rest(f"/portfolio/{holder}/positions")["total"]
+    return {
+        "invested": int(total["investedUsd6"]),
+        "gain": int(total["currentGainUsd6"]),
+        "earned": int(total["incomeUsd6"]),
+        "still to stream": int(visitor.rest(f"/portfolio/{holder}")["streaming"]["toComeUsd6"]),
+        "paid to holders": int(visitor.rest("/clusters/3")["streamedUsd6"]),
+        "expected per day": int(visitor.rest("/clusters/3/yield")["incomePerDayUsd6"]),
+    }
+
+
 def test_figures__after_a_year__have_one_value_in_every_interface(platform, story, visitor):
     """Cirrus's last invoice is still streaming, and the holder has lost its money in Dune. The
     holder has had 100 shares of Borealis since their issue at $100. Income streams on while the
     interfaces are read, and some of them round to dollars."""
     list(story)
     holder = platform.as_account(HOLDER).address
+    rest = by_rest(visitor, holder)
     console = visitor.console(
         f"portfolio({HOLDER!r}, details=True)", "cluster(3, details=True)", "loan(1)"
     )
     positions = visitor.rest(f"/portfolio/{holder}/positions")
-    streaming = visitor.rest(f"/portfolio/{holder}")["streaming"]
-    rest = {
-        "invested": int(positions["total"]["investedUsd6"]),
-        "gain": int(positions["total"]["currentGainUsd6"]),
-        "earned": int(positions["total"]["incomeUsd6"]),
-        "still to stream": int(streaming["toComeUsd6"]),
-        "paid to holders": int(visitor.rest("/clusters/3")["streamedUsd6"]),
-        "expected per day": int(visitor.rest("/clusters/3/yield")["incomePerDayUsd6"]),
-    }
     portfolio = portfolio_page(platform, visitor, HOLDER, "Expected per day")
     cluster = visitor.page("/cluster/3", "Expected per day")
     page = {
@@ -274,12 +278,15 @@ def test_figures__after_a_year__have_one_value_in_every_interface(platform, stor
         visitor.command("cluster view 3 --details"),
     )
 
-    assert rest["still to stream"] > 100 * USD
-    for shown in page, command, on_terminal(console, console):
-        assert shown == pytest.approx(rest, abs=USD)
     income_tab = portfolio[portfolio.index("What your holdings earn") :]
-    for earned in dollars_after("All", income_tab), statement_of(platform, HOLDER).earned.usd6:
-        assert earned == pytest.approx(rest["earned"], abs=USD)
+    earned = dollars_after("All", income_tab), statement_of(platform, HOLDER).earned.usd6
+    later = by_rest(visitor, holder)
+
+    assert rest["still to stream"] > 100 * USD
+    for shown in page, command, on_terminal(console, console), *({"earned": e} for e in earned):
+        for name, usd6 in shown.items():
+            low, high = sorted((rest[name], later[name]))
+            assert low - USD <= usd6 <= high + USD, name
 
     (borealis,) = (row for row in positions["positions"] if row["clusterId"] == 2)
     home = visitor.page("/", "Paid so far:")
