@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from rich.text import Text
 
 from rackstream.base.option_names import uses_keywords
+from rackstream.chain.views import ClusterStatus
 from rackstream.domain.formatting import dollars, one_line, percent, price, shares, utc
 from rackstream.domain.revenue.stream.growing_amount import grown
 from rackstream.domain.telemetry.epochs import epoch_end
@@ -90,7 +91,8 @@ def list_parts(clusters: Sequence[ShownCluster]) -> Iterator[Part]:
         for warning in cluster.warnings:
             names_by_warning[warning].append(tables.name_in_sentence(reading))
     yield table
-    yield Text(f"Uptime is since going live, utilisation of the last {RECENT_HOURS} hours.", "dim")
+    periods = f"Uptime is since going live, utilisation of the last {RECENT_HOURS} measured hours."
+    yield Text(periods, "dim")
     for warning, names in names_by_warning.items():
         yield Fact("Warning", f"{', '.join(names)}: {warning}.", colour="red")
 
@@ -126,7 +128,8 @@ def _figures(cluster: ShownCluster) -> Iterator[Part]:
     yield Fact("Now", f"The cluster {cluster.state.sentence}")
     if reading.reports.meters.epoch:
         ended = utc(epoch_end(Epoch(reading.reports.meters.epoch)))
-        until = f", until {ended}" if reading.reports.is_stale else ""
+        is_past = reading.reports.is_stale or reading.registered.status is ClusterStatus.RETIRED
+        until = f", until {ended}" if is_past else ""
         yield Fact("Uptime", f"{cluster.uptime} since it went live{until}")
         yield Fact("Utilisation", f"{cluster.utilisation} in the last {RECENT_HOURS} hours{until}")
     if cluster.priced.price_usd6:

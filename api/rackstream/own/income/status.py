@@ -95,7 +95,9 @@ def status_details(status: IncomeStatus) -> list[str]:
         sentences.append(describe_gaps(status.gaps))
     if status.expected_by and status.state is not State.PREPAID:
         sentences.append(f"The next payment is expected by {describe_day(status.expected_by)}.")
-    if days := status.unpaid_days:
+    if (days := status.unpaid_days) and status.state is State.STARTING:
+        sentences.append(f"The GPUs have worked on {counted(days, 'day')}.")
+    elif days:
         sentences.append(f"{counted(days, 'day')} {'is' if days == 1 else 'are'} not fully paid.")
     if status.late and (days := status.late.unreported_days):
         sentences.append(f"Reports are missing for {counted(days, 'day')}, so less may be owed.")

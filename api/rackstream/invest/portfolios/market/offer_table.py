@@ -6,6 +6,7 @@ from rackstream.domain.formatting import cents, cents_down, price, shares, utc
 from rackstream.invest.portfolios.market.bids import OpenBid
 from rackstream.invest.portfolios.market.offers import OfferKind, OpenOffer
 from rackstream.invest.share_loans.tables import cover_cell
+from rackstream.invest.trades.messages import total
 from rackstream.invest.trades.tables import describe_overlap
 from rackstream.kit.cli.tables import Table, numbers, table_of
 
@@ -23,7 +24,7 @@ def open_offers_table(offers: Sequence[OpenOffer]) -> Table:
             offer.kind,
             shares(offer.left_units) if offer.left_units else "–",
             price(offer.price_usd6),
-            cents(offer.left_usd6),
+            total(offer.left_usd6, buys=offer.kind is not OfferKind.SELL),
             utc(offer.expires_at).removesuffix(" UTC"),
         )
         if limits := "; ".join(_limits(offer)):
