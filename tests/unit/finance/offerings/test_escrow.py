@@ -315,7 +315,7 @@ def test_allot_and_pay_supplier__keeper_is_first__succeed(
     subscribe(holder, shares=900)
     travel_to(sale.closes_at)
 
-    assert "is sold" in terminal.run_behind_keeper("offering allot 1").stdout
+    assert "are issued" in terminal.run_behind_keeper("offering allot 1").stdout
     assert "$0.00 paid to" in terminal.run_behind_keeper("offering pay-supplier 1").stdout
     travel_to_epoch(register_gpus(record, trustee))
     record.send(trustee, cluster_plans.go_live, 1, CERTIFICATE)

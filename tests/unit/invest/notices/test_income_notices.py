@@ -27,7 +27,6 @@ def test_warn_income__overdue_for_a_week_with_reports__is_lasting():
         late = LateCustomer(
             sender=None,
             per_day_usd6=1,
-            part_bps=10_000,
             paid_until=at,
             due_at=at,
             unreported_days=unreported_days,
