@@ -46,12 +46,14 @@ class Cash:
             self.lump_hours = max(amounts) * span // sum(amounts[1:])
         cycles = limits.SLOPE_CYCLES * max(self.gap_hours, self.lump_hours)
         self._recent = self._within(min(max(cycles, limits.WINDOW_HOURS), limits.SLOPE_HOURS))
-        start, stop = self.last - self.gap_hours, self.last
+        start = self.last - self.gap_hours
+        stop = self.last
         if self.has_rhythm:
             # Cash lags behind the work by a cycle, but by no more than the cluster's age.
             oldest = min(self._recent)
             lag = min(self.gap_hours, limits.WINDOW_HOURS, max(oldest - first, 0))
-            start, stop = oldest - lag, self.last - lag
+            start = oldest - lag
+            stop -= lag
         self.hours = range(max(start, first), max(stop, first + 1))
 
     def _within(self, hours: int) -> dict[int, int]:
