@@ -7,6 +7,7 @@ Each kind of figure has one rounding:
 | received or claimable | `floor_cent` | `cents_down`, `dollars` |
 | paid or payable | `ceil_cent` | `at_least` |
 | any other, such as a value or a gain | `nearest_cent` | `cents` |
+| any kind in whole dollars, for a glance | `nearest_dollar` | `whole_dollars` |
 """
 
 import re
@@ -99,6 +100,11 @@ def nearest_dollar(usd6: int) -> int:
 def whole_dollars(usd6: int) -> str:
     """Format an amount of any kind for a glance, to the nearest dollar."""
     return dollars(nearest_dollar(usd6), decimals=0)
+
+
+def limit_dollars(usd6: int) -> str:
+    """Format the largest amount that is accepted, rounded down. Zero cents are left out."""
+    return dollars(usd6).removesuffix(".00")
 
 
 def cents(usd6: int) -> str:

@@ -97,9 +97,10 @@ async def close(run: Run, cluster_id: int) -> None:
         if uses_keywords():
             step = f"close_auction({cluster_id})"
         run.say(f"Keepers close it. Or run `{step}` from {start}.")
-    if last_epoch := (await platform.cluster(cluster_id)).last_epoch:
+    if sent and (last_epoch := (await platform.cluster(cluster_id)).last_epoch):
         income = await platform.waterfall.state(cluster_id)
-        if note := messages.describe_reserve(income, (last_epoch + 1) * EPOCH_SECONDS):
+        ends_at = (last_epoch + 1) * EPOCH_SECONDS
+        if note := messages.describe_reserve(income, ends_at, is_final=False):
             run.say(f"{note} Keepers do that, or run `rackstream income distribute {cluster_id}`.")
 
 

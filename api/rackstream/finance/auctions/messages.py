@@ -161,14 +161,15 @@ def describe_sale(sale: Sale, now: int) -> Iterator[str]:
         yield f"{bidder} can withdraw {price(usd6)}."
 
 
-def describe_reserve(income: WaterfallState, ends_at: int | None) -> str | None:
-    """Say when a retired cluster's reserve is paid out. `ends_at` is the end of its last hour."""
+def describe_reserve(income: WaterfallState, ends_at: int | None, *, is_final: bool) -> str | None:
+    """Say when a retired cluster's reserve is paid out. `ends_at` is the end of its last hour, and
+    `is_final` says whether that hour has its final report."""
     usd6 = income.reserve_assigned - income.reserve_drawn
     if not (usd6 and ends_at):
         return None
+    when = "now" if is_final else f"once the hour that ends at {utc(ends_at)} has its final report"
     return (
-        f"Its reserve of {dollars(usd6)} is still to be paid out. Anybody can distribute it once"
-        f" the hour that ends at {utc(ends_at)} has its final report."
+        f"Its reserve of {dollars(usd6)} is still to be paid out. Anybody can distribute it {when}."
     )
 
 

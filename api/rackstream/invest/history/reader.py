@@ -104,13 +104,7 @@ class HistoryReader:
         if payers is None:
             return None
         cluster = await payers.reading.cluster(cluster_id)
-        state = (
-            epoch_at(payers.reading.block.time),
-            cluster.reports.meters.epoch,
-            cluster.income.received,
-            cluster.income.undistributed,
-            cluster.income.holders_assigned,
-        )
+        state = epoch_at(payers.reading.block.time), *cluster.progress
         kept_state, history = self._listed.get(cluster_id, (None, None))
         if kept_state != state and (history := await self.find(reading, cluster_id)):
             self._listed[cluster_id] = state, history

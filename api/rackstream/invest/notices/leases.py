@@ -115,11 +115,11 @@ def _for_lessee(
     if renewal is None:
         if _ends_soon(lease, epoch) and calendar.last_assigned(lease).placements:
             text = f"Lease {lease_id} ends at {hour_text(end)}. Your files are deleted then."
+            label = "Extend it"
             if not any(renewal_offers(book, lease, now)):
                 text += " To extend it, ask the operator for a new offer."
-            action = _action(
-                "Extend it", lease, f"rackstream lease extend {lease_id} --hours HOURS"
-            )
+                label = "Get a request for the operator"
+            action = _action(label, lease, f"rackstream lease extend {lease_id} --hours HOURS")
             yield _notice(Kind.LEASE_ENDING, lease, text, action, due=end)
     elif epoch < end and lease.ssh_key and not renewal.ssh_key:
         text = (

@@ -163,7 +163,8 @@ def warn_offices(
 
 
 def reserve_note(cluster: ClusterReading) -> str:
-    note = describe_reserve(cluster.income, retired_at(cluster))
+    is_final = cluster.reports.meters.epoch >= cluster.registered.last_epoch
+    note = describe_reserve(cluster.income, retired_at(cluster), is_final=is_final)
     return f" {note}" if note else ""
 
 

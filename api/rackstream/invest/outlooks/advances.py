@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from rackstream.domain.formatting import dollars
+from rackstream.domain.formatting import whole_dollars
 from rackstream.domain.revenue.ledger.ledger import Ledger
 from rackstream.domain.revenue.ledger.thresholds import MATERIAL, WEEK_HOURS, WINDOW_HOURS
 from rackstream.domain.revenue.outlook.assumptions import Contract
@@ -24,7 +24,7 @@ def with_advances(outlook: Outlook, ledger: Ledger) -> Outlook:
     if usd6 <= hourly_usd6 * WEEK_HOURS:
         return outlook
     effect = _describe_effect(advances, hourly_usd6, ledger.life.stop)
-    text = f"{dollars(usd6, decimals=0)} of future rent was paid early, and does not come again."
+    text = f"{whole_dollars(usd6)} of future rent was paid early, and does not come again."
     text += f" {effect}"
     if usd6 <= hourly_usd6 * (WINDOW_HOURS + WEEK_HOURS):
         return replace(outlook, notes=(*outlook.notes, text))

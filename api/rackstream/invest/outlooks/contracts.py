@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 
-from rackstream.domain.formatting import dollars
+from rackstream.domain.formatting import whole_dollars
 from rackstream.domain.leases.gpu_lease import GpuLease
 from rackstream.domain.revenue.outlook.assumptions import Contract
 from rackstream.domain.revenue.prepayments import Prepayment
@@ -46,12 +46,12 @@ class Contracts:
         notes = list(outlook.notes)
         if firm_usd6 := sum(contract.usd6 for contract in self.firm):
             notes.append(
-                f"{dollars(firm_usd6, decimals=0)} of rent is paid into contracts and cannot be"
+                f"{whole_dollars(firm_usd6)} of rent is paid into contracts and cannot be"
                 " taken back, so it falls in no case."
             )
         if open_usd6 := sum(contract.usd6 for contract in self.open):
             notes.append(
-                f"{dollars(open_usd6, decimals=0)} of contracted rent can still be refunded, so it"
+                f"{whole_dollars(open_usd6)} of contracted rent can still be refunded, so it"
                 " is fixed only if its contracts hold."
             )
         return replace(

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING
 
-from rackstream.domain.formatting import cents, counted, dollars, percent, price, utc
+from rackstream.domain.formatting import cents, counted, dollars, percent, price, utc, whole_dollars
 from rackstream.domain.revenue.outlook.case import Case
 from rackstream.domain.types import EPOCH_SECONDS
 from rackstream.own.clusters.outlook import RENT_CHANGES_BPS, Outlook, return_of
@@ -75,7 +75,7 @@ def _lenders_return(rank: int, case: Case) -> str:
 
 def _lenders_loss(rank: int, case: Case) -> str:
     usd6 = case.lenders[rank].lost_usd6
-    return dollars(usd6, decimals=0) if usd6 else "none"
+    return whole_dollars(usd6) if usd6 else "none"
 
 
 def return_percents(outlook: Outlook) -> list[int]:

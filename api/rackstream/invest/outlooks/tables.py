@@ -2,7 +2,7 @@
 
 from typing import TYPE_CHECKING
 
-from rackstream.domain.formatting import dollars
+from rackstream.domain.formatting import whole_dollars
 from rackstream.domain.terms import grave_risk
 from rackstream.invest.outlooks.messages import case_rows, describe_trend, payer_rows, period_of
 from rackstream.kit.cli.parts import Part
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 def outlook_parts(outlook: Outlook, trend_bps: int | None = None) -> list[Part]:
     if outlook.missing:
         return [outlook.missing]
-    table = table_of(f"If I invest {dollars(STAKE_USD6, decimals=0)}", "")
+    table = table_of(f"If I invest {whole_dollars(STAKE_USD6)}", "")
     numbers(table, *outlook.named_cases)
     for name, values in case_rows(outlook, STAKE_USD6).items():
         table.add_row(name, *values)

@@ -8,7 +8,7 @@ from html import escape
 from typing import Final
 
 from rackstream.domain import formatting
-from rackstream.domain.formatting import LAST_DATE, UNIT, price, short
+from rackstream.domain.formatting import LAST_DATE, price, short
 from rackstream.domain.types import DAY_SECONDS, EPOCH_SECONDS
 
 _TIME: Final = re.compile(
@@ -16,11 +16,6 @@ _TIME: Final = re.compile(
     r"(?: UTC)?(?:(?P<range>(?= to \d{4}-))|(?<= UTC))"
 )
 _ADDRESS: Final = re.compile(r"\b0x[0-9a-fA-F]{40}\b")
-
-
-def rough_dollars(usd6: int) -> str:
-    """Format an amount for a glance: whole dollars from $100 on, rounded to the nearest."""
-    return formatting.cents(usd6) if usd6 < 100 * UNIT else formatting.whole_dollars(usd6)
 
 
 def percent(part: int, whole: int) -> str:
@@ -141,7 +136,7 @@ FILTERS = {
     "money": formatting.cents_down,
     "whole_dollars": formatting.whole_dollars,
     "nearest_dollar": formatting.nearest_dollar,
-    "rough_dollars": rough_dollars,
+    "limit": formatting.limit_dollars,
     "rough_shares": formatting.rough_shares,
     "rough_share_count": formatting.rough_share_count,
     "rough_price": formatting.rough_price,

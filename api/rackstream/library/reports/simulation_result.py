@@ -6,7 +6,15 @@ from typing import Any
 
 from rackstream.base.schemas import BigInteger
 from rackstream.domain.errors import ConfigurationError
-from rackstream.domain.formatting import at_least, counted, dollars, one_line, price, utc
+from rackstream.domain.formatting import (
+    at_least,
+    counted,
+    dollars,
+    one_line,
+    price,
+    utc,
+    whole_dollars,
+)
 from rackstream.kit.cli.json_output import plain
 from rackstream.kit.cli.parts import Part
 from rackstream.library.reports.days import Day, totals_table
@@ -69,7 +77,7 @@ class Simulation(SimulatedDay, ShortcutResult):
             raise ConfigurationError(NEEDS_MATPLOTLIB) from None
 
         period = counted(len(self.days), "day")
-        got = dollars(self.holders_usd6, decimals=0)
+        got = whole_dollars(self.holders_usd6)
         chart = Chart(
             title=f"{self.name}: the holders got {got} in {period}",
             subtitle=self._period,

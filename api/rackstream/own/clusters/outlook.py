@@ -16,7 +16,7 @@ from typing import Any, Final, NamedTuple
 from rackstream.base.files.config import check_keys
 from rackstream.chain.views import ClusterSpec
 from rackstream.domain.errors import Incoherent, Malformed, Oversized
-from rackstream.domain.formatting import UNIT, counted, dollars, price, yearly
+from rackstream.domain.formatting import UNIT, counted, price, whole_dollars, yearly
 from rackstream.domain.revenue.outlook.assumptions import (
     MONTH_HOURS,
     YEAR_MONTHS,
@@ -142,7 +142,7 @@ class Outlook:
         if self.missing or not self.deal.debts or not self.middle_case.lenders_lost_usd6:
             return None
         label = "Lenders may be left unpaid"
-        lost = dollars(self.middle_case.lenders_lost_usd6, decimals=0)
+        lost = whole_dollars(self.middle_case.lenders_lost_usd6)
         text = f"{label}: {lost} at the end of the GPUs’ life."
         if self.middle_case.is_repaid_sooner:
             text += f" {REPAID_SOONER}"
@@ -379,16 +379,16 @@ class Outlook:
             if default:
                 outcome += f", a loan defaults in month {default}"
             if lost_usd6 := case.lenders_lost_usd6:
-                outcome += f", lenders lose {dollars(lost_usd6, decimals=0)}"
+                outcome += f", lenders lose {whole_dollars(lost_usd6)}"
             yield (
-                f"{name}: {dollars(case.back_usd6(STAKE_USD6), decimals=0)} back,"
+                f"{name}: {whole_dollars(case.back_usd6(STAKE_USD6))} back,"
                 f" {return_of(case)} a year, {outcome}."
             )
 
     def describe(self) -> list[str]:
         if self.missing:
             return [self.missing]
-        heading = f"{self.premise}, {dollars(STAKE_USD6, decimals=0)} would earn:"
+        heading = f"{self.premise}, {whole_dollars(STAKE_USD6)} would earn:"
         sooner = [REPAID_SOONER] if self.middle_case.is_repaid_sooner else []
         return [heading, *(f"  {line}" for line in (*self.results(), *sooner, *self.remarks))]
 

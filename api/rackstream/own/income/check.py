@@ -5,7 +5,7 @@ from typing import Final
 from pydantic import Field
 
 from rackstream.base.schemas import BigInteger, Model
-from rackstream.domain.formatting import dollars, utc
+from rackstream.domain.formatting import utc, whole_dollars
 from rackstream.domain.revenue.income_check import Basis, IncomeCheck, Result
 from rackstream.domain.types import DAY_SECONDS, EPOCH_SECONDS
 
@@ -92,20 +92,20 @@ def describe_check(check: IncomeCheck) -> str:
         return "The income is not checked: no busy GPU-hours are measured whose income is due."
     first, last = (utc(day * DAY_SECONDS)[:10] for day in (check.days[0], check.days[-1]))
     text = (
-        f"The cluster received {dollars(check.received_usd6, decimals=0)} for"
+        f"The cluster received {whole_dollars(check.received_usd6)} for"
         f" {check.busy_gpu_seconds // EPOCH_SECONDS:,} busy GPU-hours from {first} to {last}. At"
         f" {_YARDSTICKS[check.yardstick]}, they are worth"
-        f" {dollars(check.expected_usd6, decimals=0)}."
+        f" {whole_dollars(check.expected_usd6)}."
     )
     if hidden := check.hidden_gpu_seconds // EPOCH_SECONDS:
         text += f" {hidden:,} of these hours were reported as idle, but used the energy of work."
         text += " A wrong `idlePower` looks the same."
     if check.forecast_usd6:
-        planned = dollars(check.forecast_usd6, decimals=0)
+        planned = whole_dollars(check.forecast_usd6)
         text += f" At this lowered rent, the forecast meant to sell hours for {planned}."
     if check.result is Result.LOW:
         return (
-            f"About {dollars(check.missing_usd6, decimals=0)} of income seems to be missing. {text}"
+            f"About {whole_dollars(check.missing_usd6)} of income seems to be missing. {text}"
             " The operator may have kept it. Innocent causes are low prices, unsold work, late"
             " payments, and rent that was prepaid without stating its period."
         )

@@ -117,7 +117,7 @@ class _Parties:
 
 class PayerReader:
     """Reads the payments that clusters have received. It caches them for `max_age_seconds`, a
-    few blocks, or until the cluster has a new final hour, whichever ends first. With
+    few blocks, or until the cluster's `progress` changes, whichever ends first. With
     `finds_payers`, it also identifies who paid for inference, which costs more node requests."""
 
     def __init__(
@@ -127,13 +127,13 @@ class PayerReader:
         self.leases = LeaseReader(platform)
         self.finds_payers = finds_payers
         self._max_age_seconds = max_age_seconds
-        self._recent: dict[tuple[int, int], tuple[float, BlockReader]] = {}
+        self._recent: dict[tuple[int, tuple[int, ...]], tuple[float, BlockReader]] = {}
         self._history: dict[tuple[ClusterId, int | None], ClusterHistory] = {}
 
     async def read(self, reading: BlockReader, cluster_id: int) -> Payers:
         """Read a cluster's payers. Raises UnknownCluster, Unavailable or ChainError."""
         known = reading.known(cluster_id)
-        state = known, (await reading.cluster(known)).reports.meters.epoch
+        state = known, (await reading.cluster(known)).progress
         now = time.monotonic()
         self._recent = {
             key: (expires_at, kept)

@@ -7,7 +7,7 @@ from typing import Final
 from pydantic import Field
 
 from rackstream.base.schemas import Model, Row
-from rackstream.domain.formatting import counted, dollars, short
+from rackstream.domain.formatting import counted, short, whole_dollars
 from rackstream.domain.revenue.ledger.status import IncomeStatus, LateCustomer, State
 from rackstream.domain.types import EPOCH_SECONDS
 
@@ -108,7 +108,7 @@ def status_details(status: IncomeStatus) -> list[str]:
 
 def _describe_late(late: LateCustomer) -> Iterator[str]:
     sender = f" from {short(late.sender)}" if late.sender else ""
-    yield f"The late payer brings about {dollars(late.per_day_usd6, decimals=0)} a day{sender}."
+    yield f"The late payer brings about {whole_dollars(late.per_day_usd6)} a day{sender}."
     yield (
         f"It has paid up to {describe_day(late.paid_until - 1)}, and was due to pay again on"
         f" {describe_day(late.due_at)}."

@@ -9,7 +9,7 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
-from rackstream.domain.formatting import UNIT, dollars, percent
+from rackstream.domain.formatting import UNIT, dollars, percent, whole_dollars
 from rackstream.domain.telemetry.epochs import epoch_end, epoch_start
 from rackstream.domain.types import BPS, EPOCH_SECONDS, Epoch
 from rackstream.simulate.demo.report import (
@@ -108,8 +108,8 @@ def _headline(figure: Any, result: DemoResult) -> None:
         f"{len(result.scenario.epochs)} hours",
         f"{percent(total.available_gpu_seconds, total.contracted_gpu_seconds)} available",
         sold,
-        f"{dollars(sum(paid_usd6(result).values()), decimals=0)} paid",
-        f"{dollars(result.end.waterfall.holders_assigned, decimals=0)} to holders",
+        f"{whole_dollars(sum(paid_usd6(result).values()))} paid",
+        f"{whole_dollars(result.end.waterfall.holders_assigned)} to holders",
     )
     figure.text(0.02, 0.935, escape_dollars("  ·  ".join(facts)), fontsize=9.5, color=MUTED)
     figure.text(

@@ -27,7 +27,7 @@ from rich.markup import escape
 from rackstream.base.http.limited import AsyncLimitedClient
 from rackstream.base.tables.layout import NO_LAYOUT, Layout
 from rackstream.domain.errors import TableRefused
-from rackstream.domain.formatting import dollars, percent
+from rackstream.domain.formatting import percent, whole_dollars
 from rackstream.domain.payments.prices import Price
 from rackstream.domain.revenue.payment_trace import PaymentTrace
 from rackstream.domain.types import EPOCH_SECONDS
@@ -375,8 +375,8 @@ def _note(snapshot: Snapshot) -> str:
     reading = snapshot.reading
     available = percent(reading.available_gpu_seconds, reading.contracted_gpu_seconds, decimals=1)
     return (
-        f"paid {dollars(snapshot.waterfall.received, decimals=0)},"
-        f" to holders {dollars(snapshot.waterfall.holders_assigned, decimals=0)},"
+        f"paid {whole_dollars(snapshot.waterfall.received)},"
+        f" to holders {whole_dollars(snapshot.waterfall.holders_assigned)},"
         f" available {available}"
     )
 

@@ -51,7 +51,7 @@ def test_outlook__a_year_was_paid_ahead__has_no_income_until_it_ends(outlook_aft
     assert incomes[9] == pytest.approx(DAILY_RENT * 730 / 24, rel=0.001)
     assert outlook.labels == ["Rent was paid early"]
     assert outlook.warning == (
-        "$68,140 of future rent was paid early, and does not come again."
+        "$68,141 of future rent was paid early, and does not come again."
         f" Expect no rent until {date_of(364)}."
     )
 

@@ -11,7 +11,7 @@ from typing import Any
 
 from rackstream.base.files.config import Problems, read_table
 from rackstream.domain.errors import InvalidInput
-from rackstream.domain.formatting import UNIT, counted, dollars
+from rackstream.domain.formatting import UNIT, counted, dollars, limit_dollars
 from rackstream.own.clusters import cluster_file, offering_terms
 from rackstream.own.clusters.cluster_file import ClusterFile
 from rackstream.own.clusters.deal.funding import LENDING_RULE, Funding, FundingTerms
@@ -70,7 +70,7 @@ def _difference_of_offering(terms: FundingTerms, written: Funding) -> str | None
         return None
     return (
         f"An offering of this deal would sell {counted(offered.shares, 'share')} and borrow"
-        f" only {dollars(offered.debt_usd6, decimals=0)}, because {LENDING_RULE}."
+        f" only {limit_dollars(offered.debt_usd6)}, because {LENDING_RULE}."
     )
 
 

@@ -10,7 +10,7 @@ from fractions import Fraction
 from typing import Final, NamedTuple
 
 from rackstream.chain.views import ClusterSpec
-from rackstream.domain.formatting import UNIT, counted, dollars
+from rackstream.domain.formatting import UNIT, counted, dollars, limit_dollars
 from rackstream.domain.revenue.debt_service import PERIOD_SECONDS, DebtService
 from rackstream.domain.revenue.financing_limits import MAX_LTV_BPS
 from rackstream.domain.revenue.outlook.assumptions import Debt
@@ -71,7 +71,7 @@ class PlannedLoan(NamedTuple):
         return f"in {counted(self.periods, 'equal payment')}"
 
     def __str__(self) -> str:
-        return f"{dollars(self.principal_usd6, decimals=0)} at {PERCENT.show(self.rate_bps)}"
+        return f"{limit_dollars(self.principal_usd6)} at {PERCENT.show(self.rate_bps)}"
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -163,7 +163,7 @@ class FundingTerms:
             f" {counted(funding.shares, 'share')}"
         )
         if funding.debt_usd6 < self._funding(self.spec.price_paid_usd6).debt_usd6:
-            lendable = dollars(self.lendable_usd6, decimals=0)
+            lendable = limit_dollars(self.lendable_usd6)
             return f"{text}: {LENDING_RULE}, which is {lendable} after their test"
         return f"{text} and all loans" if self.loans else text
 
@@ -176,15 +176,15 @@ class FundingTerms:
         if funding.missing_usd6 or unused_bps < _NEGLIGIBLE_BPS or is_rounding:
             return None
         text = (
-            f"{dollars(unused_usd6, decimals=0)} of the loans is not borrowed, because"
-            f" {dollars(funding.shares * funding.price_usd6, decimals=0)} comes from shares"
+            f"{limit_dollars(unused_usd6)} of the loans is not borrowed, because"
+            f" {limit_dollars(funding.shares * funding.price_usd6)} comes from shares"
         )
         most = self.selling(1, self.size.hard_cap).on_chain()
         if most.debt_usd6 <= funding.debt_usd6:
             return f"{text}, and {LENDING_RULE}" if allowed_usd6 > self.lendable_usd6 else text
         remedy = "lower softCap to" if self.size.soft_cap > most.shares else "sell only"
         return (
-            f"{text}. To borrow {dollars(most.debt_usd6, decimals=0)} in all, {remedy}"
+            f"{text}. To borrow {limit_dollars(most.debt_usd6)} in all, {remedy}"
             f" {counted(most.shares, 'share')}"
         )
 

@@ -103,6 +103,14 @@ class ClusterReading:
     assurance: Assurance = field(default_factory=Assurance)
     spec_since: int = 0
 
+    @property
+    def progress(self) -> tuple[int, ...]:
+        """Changes when an hour becomes final or money moves. A cached reading of the cluster's
+        past must then be dropped, or it would contradict the current figures beside it."""
+        income = self.income
+        money = income.received, income.undistributed, income.holders_assigned
+        return self.reports.meters.epoch, *money
+
 
 @dataclass(frozen=True, slots=True)
 class HoldingReading:

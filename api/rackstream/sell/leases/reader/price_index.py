@@ -21,7 +21,7 @@ from rackstream.chain.leases.book import LeaseBook
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import Block
 from rackstream.domain.attestation.promise import split_name
-from rackstream.domain.formatting import UNIT, dollars
+from rackstream.domain.formatting import UNIT, whole_dollars
 from rackstream.domain.leases.gpu_lease import GpuLease
 from rackstream.domain.types import DAY_SECONDS, Address, ClusterId
 from rackstream.own.clusters.gpu_models import find_gpu_model
@@ -34,7 +34,7 @@ MIN_RENT_USD6: Final = 100 * UNIT
 METHOD: Final = (
     f"The median of the leases rented in the last {WINDOW_DAYS} days, by GPU-hours, without related"
     f" parties. It needs {MIN_LEASES} leases by {MIN_LESSEES} lessees, and"
-    f" {dollars(MIN_RENT_USD6, decimals=0)} of rent on each side of the median."
+    f" {whole_dollars(MIN_RENT_USD6)} of rent on each side of the median."
 )
 
 
