@@ -46,3 +46,11 @@ def test_figures__in_code_and_templates__are_rounded_as_their_kind_is():
     ]
 
     assert wrong == []
+
+
+def test_whole_dollars__in_code_and_templates__come_from_one_function():
+    paths = [*files("api", ".py"), *files("api", ".html")]
+
+    found = [short(path) for path in paths if re.search(r"dollars\(.*decimals=0", path.read_text())]
+
+    assert found == ["api/rackstream/domain/formatting.py"]

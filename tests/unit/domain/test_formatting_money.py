@@ -7,6 +7,7 @@ from rackstream.domain.amounts import parse_amount
 from rackstream.domain.formatting import (
     dollars,
     exact_dollars,
+    limit_dollars,
     percent,
     rounding_down,
     shares,
@@ -23,7 +24,11 @@ def test_dollars__part_of_a_cent__is_rounded_down():
     assert dollars(usd6=1_239_999) == "$1.23"
     assert dollars(usd6=999_999_999_999) == "$999,999.99"
     assert dollars(usd6=-1_239_999) == "-$1.23"
-    assert dollars(usd6=1_999_999, decimals=0) == "$1"
+
+
+def test_limit_dollars__is_never_above_the_limit_and_drops_zero_cents():
+    assert limit_dollars(18_500_000_000) == "$18,500"
+    assert limit_dollars(18_499_999_999) == "$18,499.99"
 
 
 def test_units__large_amount__has_thousands_separators():

@@ -302,6 +302,20 @@ def test_payers__read_again_at_once__reuse_only_a_recent_block(record, blocks, i
     assert (second.reading.block == first.reading.block) is is_reused
 
 
+def test_payers__a_payment_arrives__are_read_again_at_once(record, financed_cluster, customer):
+    """A page shows them beside the cluster's current income."""
+
+    async def read_twice(platform):
+        reader = PayerReader(platform, max_age_seconds=600)
+        first = await reader.read(await newest_block(platform), 1)
+        financed_cluster.earn(customer, 2_000 * USD)
+        return first, await reader.read(await newest_block(platform), 1)
+
+    first, second = record.read(read_twice)
+
+    assert second.reading.block.number == chain.blocks.height > first.reading.block.number
+
+
 def _offer_loan(terminal, recorded_scenario, lender):
     recorded_scenario.give_usd(lender, 1_000 * USD)
     line = "share-loan offer 1 --dollars 1000 --limit 20 --rate-bps 900 --notice-days 7"

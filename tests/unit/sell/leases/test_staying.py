@@ -298,8 +298,12 @@ def test_notices__second_offer_expires_unused__advise_it_again(terminal, posted,
 
 
 def test_notices__life_of_a_lease__tell_both_sides_what_is_due(
-    record, notices, assign, posted, lease, customer, operator
+    terminal, record, notices, assign, posted, lease, customer, operator
 ):
+    def lessees_steps():
+        found = terminal.json(f"portfolio notices {customer}")["notices"]
+        return [notice["action"] for notice in found if notice["kind"] == "lease-ending"]
+
     assert notices(operator) == ["assignment-due"]
     assert notices(customer) == ["unassigned-lease"]
     assign("1 --host node:2201")
@@ -309,8 +313,10 @@ def test_notices__life_of_a_lease__tell_both_sides_what_is_due(
     travel_to_epoch(lease.until_epoch - 72)
     assert notices(operator) == ["renewal-due"]
     assert notices(customer) == ["lease-ending"]
+    assert lessees_steps() == ["Get a request for the operator"]
     record.send(operator, plans.plan_offer, 1, gpus=2, price_usd6=1, hours=100)
     assert notices(operator) == []
+    assert lessees_steps() == ["Extend it"]
 
 
 def test_notices__renewal_without_the_key__warns_instead_of_the_end(
