@@ -174,6 +174,12 @@ class Sale:
         is_possible = schedule.next_step_from(now) <= now
         return self.can_sell(now) and schedule.needs_call(now) and is_possible
 
+    def ceiling_at(self, now: int) -> int | None:
+        """Like `ceiling_usd6`, but count an auction that has failed and is not closed yet."""
+        if self.stage(now) is not Stage.FAILED:
+            return self.ceiling_usd6
+        return min(next_floor_up(self.floor_usd6), self.ceiling_usd6 or self.floor_usd6)
+
     def lower_floor_until(self, now: int) -> int | None:
         """Return the Unix time until which a new auction would start lower, after a failure."""
         until = self.lower_until

@@ -105,6 +105,15 @@ class Course:
         return next((Address(sale[0]) for sale in sales if sale), None)
 
     @property
+    def undecided(self) -> list[Actor]:
+        """The officers that have not agreed to all calls. Their consent can shorten the notice."""
+        return [
+            _ACTORS[office]
+            for office in (Office.SPONSOR, Office.TRUSTEE)
+            if not all(call.is_agreed_by(office) for call in self.pending)
+        ]
+
+    @property
     def command(self) -> str | None:
         """The next order, for the first of `actors`."""
         cluster_id = self.cluster_id

@@ -113,6 +113,12 @@ def describe_course(course: Course) -> str:
         case Stage.APPROVED:
             others = " and ".join(_ACTOR_NAMES[actor] for actor in course.actors)
             return f"The holders have agreed. It lapses on {deadline} without consent of {others}."
+        case Stage.NOTICE_PERIOD if course.undecided:
+            others = " and ".join(_ACTOR_NAMES[actor] for actor in course.undecided)
+            return (
+                f"The holders have agreed. Nothing changes before {deadline}, unless {others}"
+                f" {'agree' if course.undecided[1:] else 'agrees'} too."
+            )
         case Stage.NOTICE_PERIOD:
             return f"The holders have agreed. Nothing changes before the notice ends on {deadline}."
         case Stage.READY if course.buyer:

@@ -82,11 +82,13 @@ def sold(
         f" more. From the sale, lenders get {dollars(sale.division.lenders_usd6)}, and holders"
         f" {_per_share(cluster, sale.division)}."
     )
+    if costs_usd6 := sale.division.operator_usd6:
+        text += f" {dollars(costs_usd6)} paid running costs, and counts as received income."
     for rank, loan in enumerate(loans.loans if loans else (), start=1):
         if loan.debt_usd6:
             text += f" Loan {rank} has ended with {describe_unpaid(loan)}."
     text += reserve_note(cluster)
-    text += f" The operator must hand the GPUs to the buyer {winner.bidder}"
+    text += f" It is the operator’s duty to hand the GPUs to the buyer {winner.bidder}"
     text += "." if any(sale.document) else ", but no prospectus says how."
     if trustees:
         text += f" The cluster’s trustee is {trustees[0]}."

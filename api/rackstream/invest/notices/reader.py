@@ -272,6 +272,9 @@ class NoticeReader:
         """Say whether the GPUs are up. After `read`, this needs no request."""
         cluster = await reading.cluster(cluster_id)
         if cluster.registered.status not in _MEASURED:
+            offering = await self.offerings.at(reading.block, cluster.id)
+            if offering and offering.state is OfferingState.FAILED:
+                return GpuState("failed", "will not be built.")
             return gpu_state(cluster, {}, now)
         payers = await self.payers.find(reading, cluster_id)
         if payers is None:

@@ -129,8 +129,9 @@ def expected_price(loans: LoansReading, sale: Sale | None, now: int) -> tuple[in
         return sale.bids[0].amount_usd6, "the leading bid"
     floor_usd6 = sale.floor_usd6 if sale else 0
     usd6 = floor_usd6 or first_floor_up(loans.value_usd6, loans.hardware.price_paid_usd6)
-    if sale and sale.ceiling_usd6 and sale.ceiling_usd6 < usd6:
-        return sale.ceiling_usd6, "the price that past auctions suggest"
+    ceiling_usd6 = sale.ceiling_at(now) if sale else None
+    if ceiling_usd6 and ceiling_usd6 < usd6:
+        return ceiling_usd6, "the price that past auctions suggest"
     return usd6, "the auction’s floor" if floor_usd6 else "a forced-sale price"
 
 

@@ -113,12 +113,13 @@ class Position:
         returned_usd6: Sales, refunds, proceeds and repaid principal. For a debt, the sum borrowed.
         borrowed_usd6, repaid_usd6: The parts of `returned_usd6` and `paid_usd6` that are a debt's.
         refunded_usd6: The part of `returned_usd6` that an offering has paid back to the account.
-        book_usd6: The book value. A loan is worth the amount owed. In a default, only the part that
-            the hardware's book value covers is counted.
+        book_usd6: The book value. A loan is worth the amount owed. In a default, the hardware
+            counts at the price of a forced sale, for shares and loans.
         worth_usd6: The cautious worth.
         bid_usd6: The holding's sale value now. Shares are valued at the open bids, or at
             zero if there is no bid. In a default, the leading bid for the hardware is used.
-        unmarketable_usd6: The worth of what has no market, and so no bid: loans and subscriptions.
+        unmarketable_usd6: The worth of what has no market, and so no bid: loans, subscriptions and
+            a retired cluster's shares.
         accrued_usd6: The part of the worth that is income, earned since the shares came here.
         depreciation_usd6: How far the rest of the shares' book value is below their cost.
         written_down_usd6: How much further a default has lowered the worth.

@@ -56,7 +56,7 @@ class ClusterProfile:
     @property
     def book_usd6(self) -> int:
         """One share's book value, or 0 if the cluster is retired."""
-        return self.sheet.per_share_down
+        return self.sheet.impaired().per_share_down
 
 
 @dataclass(frozen=True, slots=True)

@@ -192,6 +192,8 @@ def _income(statement: IncomeStatement) -> Section:
 def _capital(statement: IncomeStatement) -> Section:
     lines = [_total(statement, label, amounts) for label, amounts in statement.capital.items()]
     note = "These amounts are not income. Money that you paid or lost is negative."
+    if statement.losses:
+        note += " Unlike your portfolio, a loss leaves out shares that you got by transfer."
     return Section("Your purchases, sales and capital", _currencies(statement), lines, note)
 
 

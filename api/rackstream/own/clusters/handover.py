@@ -6,7 +6,7 @@ from rackstream.chain import roles
 from rackstream.chain.plan import NEXT_BLOCK, Step
 from rackstream.chain.platform import Platform
 from rackstream.domain.errors import ContractReverted
-from rackstream.domain.formatting import CENT, abridged, dollars
+from rackstream.domain.formatting import CENT, abridged, at_least, dollars
 from rackstream.domain.telemetry.epochs import epoch_at
 from rackstream.domain.telemetry.gpu_set import GpuSet
 from rackstream.own.clusters.gpu_differences import agents_of
@@ -34,7 +34,7 @@ async def describe_operator_pay(platform: Platform, cluster_id: int) -> list[str
         if pay.passes_on:
             fate = "goes to whoever is the operator when it is paid"
         sentences.append(
-            f"Income has not yet covered {dollars(account.uncovered_usd6)} of running costs. That"
+            f"Income has not yet covered {at_least(account.uncovered_usd6)} of running costs. That"
             f" amount {fate}."
         )
     return sentences

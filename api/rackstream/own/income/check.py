@@ -17,6 +17,7 @@ _YARDSTICKS: Final = {
     Basis.HISTORY: "its own rent of the month before",
 }
 
+_BY_ARRIVAL: Final = "This check spreads each direct payment over the 30 days before it arrived."
 _NO_YARDSTICK: Final = (
     "The income cannot be checked: the cluster has no published forecast, and other operators have"
     " leased too few GPUs of its model to give a price."
@@ -110,7 +111,10 @@ def describe_check(check: IncomeCheck) -> str:
             " payments, and rent that was prepaid without stating its period."
         )
     if check.result is Result.MATCHES:
-        return f"{text} Income above that could be withheld unseen, as rented GPUs are often idle."
+        return (
+            f"{text} {_BY_ARRIVAL} Income above that could be withheld unseen, as rented GPUs are"
+            " often idle."
+        )
     if check.yardstick is Basis.HISTORY:
         return f"{_NO_YARDSTICK} {text}"
     if check.is_plausible:
@@ -119,6 +123,6 @@ def describe_check(check: IncomeCheck) -> str:
             " rarely to confirm those days."
         )
     return (
-        f"The income is not confirmed. {text} Few sales, late or rare payments, and income that"
-        " was not passed on look alike."
+        f"The income is not confirmed. {text} {_BY_ARRIVAL} Few sales, late or rare payments, and"
+        " income that was not passed on look alike."
     )

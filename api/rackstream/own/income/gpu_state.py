@@ -32,7 +32,7 @@ def gpu_state(cluster: ClusterReading, hours: Mapping[Epoch, ClusterFigures], no
     if status is ClusterStatus.RETIRED:
         return GpuState("retired", "is retired.")
     if status < ClusterStatus.LIVE:
-        return GpuState(status.name.lower(), "is not live yet.")
+        return GpuState(status.name.lower(), "is not live.")
     newest_first = sorted(hours, reverse=True)
     newest = newest_first[0] if hours else Epoch(cluster.registered.first_epoch - 1)
     age = rough_duration(now - epoch_end(newest))

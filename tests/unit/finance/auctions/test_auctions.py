@@ -240,6 +240,23 @@ def test_auction__no_bid_reaches_the_floor__the_keeper_ends_it_and_the_next_is_l
     assert f"floor is {at_least(floor - floor // 4)}" in notices()["failed-auction"]
 
 
+def test_portfolio__auction_has_failed__has_one_book_value_before_and_after_its_closing(
+    terminal, auctioned_cluster, holder
+):
+    def book_values():
+        view = terminal.json(f"portfolio view {holder}")
+        (shares,) = (row for row in view["positions"] if row["kind"] == "shares")
+        return int(shares["bookUsd6"]), int(shares["currentValueUsd6"])
+
+    running, _ = book_values()
+    days_later(30)
+    failed, current = book_values()
+    terminal.ok("auction close 1")
+
+    assert failed < 0.75 * running
+    assert book_values() == pytest.approx((failed, current), rel=1e-4)
+
+
 def test_enforce_and_bid__in_the_wrong_stage__are_refused(terminal, auctioned_cluster, holder):
     """Bidding lasts 30 days."""
     assert "already opened" in terminal.refused("auction enforce 1 --amount 250000", holder)

@@ -67,7 +67,7 @@ def test_course__operator_is_replaced__has_a_notice_until_the_gpus_are_registere
     assert (listed["course"]["actors"], listed["risks"]) == (["anybody"], [])
     assert terminal.json(f"vote waiting {holder}")["lapsing"] == [listed["course"]]
 
-    assert "Nothing changes before" in follow(terminal, won, holder)
+    assert "unless the sponsor and the trustee agree too" in follow(terminal, won, holder)
     executed_at = chain.blocks.head.timestamp
     assert notices(holder)["running-notice"]["deadline"] == executed_at + 14 * DAY
     assert "cannot be completed now" in terminal.refused(f"vote complete 1 {proposal}", holder)

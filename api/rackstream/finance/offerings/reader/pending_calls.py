@@ -76,6 +76,9 @@ class PendingCall:
         consents = (answer.lapses_at for answer in self.consents.values() if answer.agreed)
         return min([self.limit, *consents])
 
+    def is_agreed_by(self, office: Office) -> bool:
+        return office in self.consents and self.consents[office].agreed
+
     @property
     def is_proposed_sale(self) -> bool:
         """Whether this is a sale that proceeds unless the holders object."""

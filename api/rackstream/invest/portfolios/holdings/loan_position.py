@@ -40,7 +40,7 @@ def value_loans(
     worth = covered_down(cluster.sheet.impaired())
     position = replace(
         _cash_of(account, cluster, parts),
-        book_usd6=covered_down(cluster.sheet),
+        book_usd6=worth,
         worth_usd6=worth,
         unmarketable_usd6=worth,
     )
@@ -53,9 +53,9 @@ def value_loans(
             basis=Basis.BOOK if worth < owed else Basis.DUE,
             written_down_usd6=owed - worth,
             is_in_default=True,
-        ).with_note(
-            KeyNote(f"{cluster.default_note} That covers {cents(worth)} of {at_least(owed)} owed.")
         )
+        part = f"{cents(worth)} of {at_least(owed)} owed" if worth < owed else "all that is owed"
+        position = position.with_note(KeyNote(f"{cluster.default_note} That covers {part}."))
     principal = sum(part.lending.unpaid_principal_usd6 for part in parts if part.lending)
     if cluster.is_retired and (lost := min(principal, owed - worth)):
         note = LossNote(f"{cents(lost)} of the principal stayed unpaid.")

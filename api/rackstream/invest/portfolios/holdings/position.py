@@ -39,19 +39,19 @@ def value_shares(
     the part of the shares that open offers would buy."""
     position = _cash_of(account, cluster)
     units = position.units
-    book = at_book_down(units, cluster.sheet)
+    book = at_book_down(units, cluster.sheet.impaired())
     book += cluster.streaming_usd6 * units // (cluster.sheet.supply or 1)
-    position = replace(position, book_usd6=book, worth_usd6=book, bid_usd6=book)
+    position = replace(position, book_usd6=book, worth_usd6=book)
     if cluster.is_retired:
         cost = holding.cost_usd6 if holding else 0
         lost = max(cost - account.proceeds_usd6.get(cluster.id, 0), 0)
-        position = replace(position, lost_usd6=lost, accrued_usd6=book)
+        position = replace(position, lost_usd6=lost, accrued_usd6=book, unmarketable_usd6=book)
         if book:
             position = position.with_note(
                 f"{dollars(book)} of the reserve and the last income is still to come."
             )
     else:
-        at_book = Holding([Lot(units, book, cluster.sheet.time)])
+        at_book = Holding([Lot(units, at_book_down(units, cluster.sheet), cluster.sheet.time)])
         position = _with_worth(position, holding or at_book, cluster.sheet)
         position = _with_bids(position, cluster, bids)
     bought = sum(trade.units for trade in account.entries_in(cluster.id, *TRADING))
@@ -143,7 +143,7 @@ def with_subscription(position: Position, row: SubscriptionRow) -> Position:
         waiting_usd6=position.waiting_usd6 + refundable,
         book_usd6=position.book_usd6 + on_order,
         worth_usd6=position.worth_usd6 + on_order,
-        unmarketable_usd6=on_order,
+        unmarketable_usd6=position.unmarketable_usd6 + on_order,
         basis=Basis.COST if on_order and not position.book_usd6 else position.basis,
     )
 

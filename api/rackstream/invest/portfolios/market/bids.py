@@ -24,7 +24,7 @@ class OpenBid:
             return "comes back when the auction is closed"
         if self.is_below_floor:
             return "below the floor, so it cannot win"
-        return "leads" if self.stage is Stage.BIDDING else "wins when the auction is closed"
+        return "leads" if self.stage is Stage.BIDDING else "leads, and waits for the closing"
 
 
 def open_bids(account: AccountReading) -> list[OpenBid]:
