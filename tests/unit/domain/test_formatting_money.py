@@ -26,7 +26,7 @@ def test_dollars__part_of_a_cent__is_rounded_down():
     assert dollars(usd6=-1_239_999) == "-$1.23"
 
 
-def test_limit_dollars__is_never_above_the_limit_and_drops_zero_cents():
+def test_limit_dollars__any_limit__is_rounded_down_without_zero_cents():
     assert limit_dollars(18_500_000_000) == "$18,500"
     assert limit_dollars(18_499_999_999) == "$18,499.99"
 
