@@ -118,7 +118,7 @@ class PortfolioScreen:
                 table.add_row(*(f"[{style}]{cell}[/]" for cell in ("", subject, "", *amounts)))
         lines = list(remarks(positions))
         if (usd6 := total_of(positions).shown.borrowed_usd6) > 0:
-            lines.append(f"The {cents(usd6)} that you borrowed is no gain: its debt is deducted.")
+            lines.append(f"Your net borrowing of {cents(usd6)} is no gain: its debt is deducted.")
         table.caption = "\n".join(map(text_cell, lines))
         return table
 
