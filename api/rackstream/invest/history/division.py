@@ -100,7 +100,9 @@ class Division:
         return 2 if total_usd6 >= CENT else 6
 
     def _rounded(self, usd6: int) -> int:
-        """Somebody receives each amount, so its cents are rounded down, as in a statement."""
+        """Somebody receives each amount, whatever its sign, so its cents are rounded down."""
         if self._decimals == 0:
             return nearest_dollar(usd6)
-        return floor_cent(usd6) if self._decimals == 2 else usd6
+        if self._decimals == 2:
+            return floor_cent(usd6) if usd6 > 0 else -floor_cent(-usd6)
+        return usd6

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 
-from rackstream.domain.formatting import UNIT, at_least, dollars, utc
+from rackstream.domain.formatting import UNIT, at_least, dollars, floor_cent, utc
 from rackstream.domain.types import Address
 from rackstream.finance.auctions.messages import (
     describe_next_step,
@@ -82,7 +82,7 @@ def sold(
         f" more. From the sale, lenders get {dollars(sale.division.lenders_usd6)}, and holders"
         f" {_per_share(cluster, sale.division)}."
     )
-    if costs_usd6 := sale.division.operator_usd6:
+    if costs_usd6 := floor_cent(sale.division.operator_usd6):
         text += f" {dollars(costs_usd6)} paid running costs, and counts as received income."
     for rank, loan in enumerate(loans.loans if loans else (), start=1):
         if loan.debt_usd6:

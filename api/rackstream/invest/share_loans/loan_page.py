@@ -117,7 +117,7 @@ def _line(entry: LoanEntry) -> HistoryLine:
         case "Repaid":
             usd6 = fields["interestUsd6"] + fields["principalUsd6"]
             is_income = fields["source"] == RepaymentSource.INCOME
-            if fields["source"] == RepaymentSource.PAYMENT:
+            if not is_income:
                 usd6 = ceil_cent(usd6)
             return HistoryLine(entry.time, _REPAYMENTS[fields["source"]], usd6, is_income)
     return HistoryLine(entry.time, _describe(entry))

@@ -102,11 +102,11 @@ def describe_too_little(debt_usd6: int) -> str:
 
 def describe_quote(offer: LoanOffer, amount_usd6: int, *, pledged: int, debt_usd6: int) -> str:
     """Describe a loan while its amount is typed. `debt_usd6` is the debt of the current loan."""
-    interest = cents(offer.monthly_interest_usd6(amount_usd6))
+    interest = at_least(offer.monthly_interest_usd6(amount_usd6))
     cost = f"and pay {interest} of interest in 30 days."
     if not debt_usd6:
         return f"You pledge {share_count(pledged)}, {cost}"
-    received = cents_down(amount_usd6 - debt_usd6)
+    received = cents_down(max(amount_usd6 - ceil_cent(debt_usd6), 0))
     return f"You receive {received}. You pledge {share_count(pledged)} in all, {cost}"
 
 
@@ -151,7 +151,7 @@ def summarise_borrowing(
         repaid_usd6 = ceil_cent(debt_usd6)
         facts[:0] = [
             ("Repays your present loan", cents(repaid_usd6)),
-            ("You receive", cents(max(amount_usd6 - repaid_usd6, 0))),
+            ("You receive", cents_down(max(amount_usd6 - repaid_usd6, 0))),
         ]
     return Proceeds("Borrow", "against shares of", amount_usd6, facts, offer.cluster_id)
 

@@ -141,6 +141,7 @@ FILTERS = {
     "rough_share_count": formatting.rough_share_count,
     "rough_price": formatting.rough_price,
     "at_least": formatting.at_least,
+    "ceil_cent": formatting.ceil_cent,
     "rounding_down": formatting.rounding_down,
     "cents": formatting.cents,
     "percent": percent,

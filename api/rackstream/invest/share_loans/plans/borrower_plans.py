@@ -187,7 +187,7 @@ async def _outlook(
     value = await context.reader.values.read(loan.cluster_id, reading.block)
     assert value is not None, "the borrower has shares"
     per_day = await context.reader.values.income_per_day_down(reading, loan.cluster_id, held)
-    interest = dollars(terms.monthly_interest_usd6(amount_usd6))
+    interest = at_least(terms.monthly_interest_usd6(amount_usd6))
     if per_day is None:
         text = (
             f"The interest is {interest} in 30 days. The shares’ income per day is not known yet."
