@@ -92,6 +92,12 @@ def test_division__amounts_that_do_not_add_up__keep_their_own_rounding(
     assert (division.received, *division.steps.values(), division.holders) == shown
 
 
+def test_division__a_part_adds_money__is_rounded_down_like_the_others():
+    division = Division({Part.PROCEEDS: -174_522_361, Part.OPERATOR: 200 * USD, Part.HOLDERS: 0})
+
+    assert division.steps[Part.PROCEEDS] == "+$174.52"
+
+
 def test_columns_of__reserve_is_paid_out__the_row_adds_up():
     period = Mock(
         gpu_time=GpuTime.sum_of([]),
