@@ -73,6 +73,8 @@ class Division:
     def steps(self) -> dict[Part, str]:
         """The signed amounts that lead from `received` to `holders`."""
         taken = {part: self._rounded(usd6) for part, usd6 in self.parts_usd6.items()}
+        # Tables show the sale's part as a positive amount.
+        taken[Part.PROCEEDS] = -self._rounded(-self.parts_usd6.get(Part.PROCEEDS, 0))
         taken[Part.ROUNDING] = self._received_usd6 - sum(taken.values())
         return {
             part: ("−" if usd6 > 0 else "+") + self.written(abs(usd6))
@@ -100,9 +102,7 @@ class Division:
         return 2 if total_usd6 >= CENT else 6
 
     def _rounded(self, usd6: int) -> int:
-        """Somebody receives each amount, whatever its sign, so its cents are rounded down."""
+        """Somebody receives each amount, so its cents are rounded down, as in a statement."""
         if self._decimals == 0:
             return nearest_dollar(usd6)
-        if self._decimals == 2:
-            return floor_cent(usd6) if usd6 > 0 else -floor_cent(-usd6)
-        return usd6
+        return floor_cent(usd6) if self._decimals == 2 else usd6

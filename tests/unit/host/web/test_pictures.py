@@ -92,7 +92,7 @@ def test_division__amounts_that_do_not_add_up__keep_their_own_rounding(
     assert (division.received, *division.steps.values(), division.holders) == shown
 
 
-def test_division__a_part_adds_money__is_rounded_down_like_the_others():
+def test_division__a_sale_pays_costs__rounds_its_part_as_the_table_does():
     division = Division({Part.PROCEEDS: -174_522_361, Part.OPERATOR: 200 * USD, Part.HOLDERS: 0})
 
     assert division.steps[Part.PROCEEDS] == "+$174.52"
