@@ -118,6 +118,8 @@ class SoldCluster(ShortcutResult):
             yield f"  {lender} is short {at_least(shortfall.unpaid_usd6)} on loan {shortfall.loan}."
         if self.unpaid_operator_usd6:
             yield f"The operator is short {at_least(self.unpaid_operator_usd6)} of running costs."
+            if self.holders_usd6:
+                yield "  Those arose after the sale, in the rest of its hour."
 
     def _prepaid_notes(self) -> Iterator[str]:
         if self.prepaid_released_usd6:
