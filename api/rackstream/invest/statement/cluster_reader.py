@@ -88,11 +88,13 @@ class ClusterMonthsReader(EventReader):
         for index, bound in enumerate(self._bounds):
             # An hour belongs to the month in which it begins.
             begun = range(-(-bound // EPOCH_SECONDS))
+            # Days to come are not earned yet, even if they are paid.
+            until = min(bound, self._to.time + 1)
             found.append(
                 ClusterTotals(
                     final_hours=len(work.reports(begun)),
                     gpu_time=work.gpu_time(begun),
-                    revenue_earned_usd6=sum(earning.before_down(bound) for earning in earnings),
+                    revenue_earned_usd6=sum(earning.before_down(until) for earning in earnings),
                     stream=await ledger.stream_position(bound),
                     **{name: running[index] for name, running in sums.items()},
                 )
