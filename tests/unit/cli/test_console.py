@@ -424,7 +424,7 @@ def test_uptime__dark_hours_after_a_good_one__says_first_since_when(
 
 
 def test_uptime__not_live__says_so(printed_by):
-    assert "Cluster 2 is not live yet" in printed_by("uptime", PROPOSED_CLUSTER)
+    assert "Cluster 2 is not live." in printed_by("uptime", PROPOSED_CLUSTER)
 
 
 def test_inference__collected_twice__the_newest_first_with_root_and_transaction(
