@@ -112,8 +112,8 @@ def describe_check(check: IncomeCheck) -> str:
         )
     if check.result is Result.MATCHES:
         return (
-            f"{text} {_BY_ARRIVAL} Income above that could be withheld unseen, as rented GPUs are"
-            " often idle."
+            f"{text} Income above that could be withheld unseen, as rented GPUs are often idle."
+            f" {_BY_ARRIVAL}"
         )
     if check.yardstick is Basis.HISTORY:
         return f"{_NO_YARDSTICK} {text}"
