@@ -17,7 +17,7 @@ from decimal import Context, Decimal
 from fractions import Fraction
 from unicodedata import category
 
-from rackstream.domain.types import DAY_SECONDS
+from rackstream.domain.types import DAY_SECONDS, NO_REGION
 
 LAST_DATE = int(datetime.max.replace(tzinfo=UTC, microsecond=0).timestamp())
 """The latest Unix time that `datetime` supports. Timestamps on chain can be later."""
@@ -221,6 +221,15 @@ def rough_duration(seconds: int) -> str:
     """A length of time, rounded down to the largest unit of which it has at least two."""
     unit = next((unit for unit in (DAY_SECONDS, 3_600, 60) if seconds >= 2 * unit), 1)
     return duration(max(seconds, 0) // unit * unit)
+
+
+def in_region(region: str) -> str:
+    """The words that follow a cluster's GPUs, with a leading space. A region is optional."""
+    return "" if region == NO_REGION else f" in {region}"
+
+
+def region_name(region: str) -> str:
+    return "Not stated" if region == NO_REGION else region
 
 
 def counted(number: int, noun: str) -> str:

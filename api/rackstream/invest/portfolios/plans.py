@@ -14,7 +14,15 @@ from rackstream.base.concurrency import map_concurrently
 from rackstream.chain.explain import HOW_TO_APPLY
 from rackstream.chain.plan import NEXT_BLOCK, Plan, Step, Summary
 from rackstream.chain.views import Block
-from rackstream.domain.formatting import UNIT, at_least, cents_down, dollars, percent, price
+from rackstream.domain.formatting import (
+    UNIT,
+    at_least,
+    cents_down,
+    dollars,
+    in_region,
+    percent,
+    price,
+)
 from rackstream.domain.signing.hashing import keccak256
 from rackstream.domain.terms import Risk, prefixed, risks_in
 from rackstream.domain.types import Address, ClusterId
@@ -230,8 +238,8 @@ class PurchasePlanner:
             return Plan(note="\n".join(["Nothing is bought.", *proposal.notes]))
         terms = [
             f"Cluster {cluster.id}: {at_least(cost_of(takes))}"
-            f" ({percent(cost_of(takes), purchase.budget_usd6)}), {cluster.gpu_model} in"
-            f" {cluster.region}, operated by {' and '.join(cluster.operators)}."
+            f" ({percent(cost_of(takes), purchase.budget_usd6)}), {cluster.gpu_model}"
+            f"{in_region(cluster.region)}, operated by {' and '.join(cluster.operators)}."
             for cluster, takes in proposal.takes.items()
         ]
         steps = await self._trades.steps(purchase.buyer, proposal.all_takes, purchase.tag)

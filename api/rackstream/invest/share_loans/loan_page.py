@@ -113,7 +113,7 @@ def _line(entry: LoanEntry) -> HistoryLine:
         case "Borrowed":
             return HistoryLine(entry.time, "Borrowed", fields["amountUsd6"])
         case "SurplusPaid":
-            return HistoryLine(entry.time, "The borrower got", fields["amountUsd6"])
+            return HistoryLine(entry.time, "Surplus paid to the borrower", fields["amountUsd6"])
         case "Repaid":
             usd6 = fields["interestUsd6"] + fields["principalUsd6"]
             is_income = fields["source"] == RepaymentSource.INCOME

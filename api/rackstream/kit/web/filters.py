@@ -154,6 +154,8 @@ FILTERS = {
     "pue": pue,
     "sentence": sentence,
     "mid_sentence": formatting.mid_sentence,
+    "in_region": formatting.in_region,
+    "region_name": formatting.region_name,
     "short": short,
     "hex": bytes.hex,
     "day": day,

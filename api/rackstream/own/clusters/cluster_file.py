@@ -30,7 +30,7 @@ from rackstream.domain.signing.codec import parse_address, parse_digest, parse_u
 from rackstream.domain.signing.hashing import hash_leaf
 from rackstream.domain.signing.merkle import MerkleTree
 from rackstream.domain.telemetry.gpu_set import MAX_MANIFEST_BYTES, GpuSet
-from rackstream.domain.types import MAX_GPUS, ZERO_DIGEST, Address, Digest
+from rackstream.domain.types import MAX_GPUS, NO_REGION, ZERO_DIGEST, Address, Digest
 from rackstream.own.clusters import offering_terms
 from rackstream.own.clusters.deal import owned_terms
 from rackstream.own.clusters.deal.forecast import Forecast, parse_forecast
@@ -111,7 +111,7 @@ class ClusterFile:
     def describe_terms(self) -> Iterator[str]:
         said = {term.key: term.unit.show(int(self.spec[name])) for name, term in SPEC_TERMS.items()}
         model, region = (text_of(bytes(self.spec[name])) for name in TEXT_FIELDS)
-        where = "" if region == "unnamed" else f" in the region {region}"
+        where = "" if region == NO_REGION else f" in the region {region}"
         valued = "valued by their owner at" if self.owned else "bought for"
         yield (
             f"The issuer can issue up to {share_count(self.authorised_shares)} named"

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 from rackstream.domain.formatting import CENT
 from rackstream.domain.revenue.outlook.assumptions import MONTH_HOURS
 from rackstream.domain.signing.codec import to_hex
-from rackstream.domain.types import YEAR_SECONDS
+from rackstream.domain.types import NO_REGION, YEAR_SECONDS
 from rackstream.kit.units import PER_GPU_HOUR, PERCENT
 from rackstream.own.clusters.cluster_file import ROOT_FIELDS, ClusterFile
 from rackstream.own.clusters.gpu_models import GpuModel
@@ -86,7 +86,7 @@ def cluster_lines(
         f"[{prefix}spec]",
         line("gpuModel", model.name),
         *count_line,
-        line("region", "unnamed", "where the GPUs are, such as eu-north-1"),
+        line("region", NO_REGION, "where the GPUs are, such as eu-north-1"),
         line("maxPower", f"{model.max_watts} W", "per GPU; power above this is not paid for"),
         line("idlePower", f"{model.idle_watts} W"),
         *_cost_lines(model),

@@ -6,7 +6,7 @@ from rackstream.chain.contracts import ZERO_ADDRESS
 from rackstream.chain.leases.book import LeaseBook, PostedLeaseOffer
 from rackstream.chain.leases.contract import LeaseOffer
 from rackstream.domain.errors import InvalidInput
-from rackstream.domain.formatting import counted, percent, price, utc
+from rackstream.domain.formatting import counted, in_region, percent, price, utc
 from rackstream.domain.leases.delivery import assign_gpus
 from rackstream.domain.leases.gpu_lease import GpuLease, LeaseSettlement
 from rackstream.domain.leases.ssh_key import parse_ssh_key
@@ -22,7 +22,7 @@ def period(from_epoch: int, until_epoch: int) -> str:
 def offer_lines(posted: PostedLeaseOffer, now: int) -> Iterator[str]:
     yield (
         f"offer {posted.short_id}: {posted.gpus_left:,} × {posted.gpu_model} of cluster"
-        f" {posted.offer.cluster_id} in {posted.region}"
+        f" {posted.offer.cluster_id}{in_region(posted.region)}"
     )
     yield from terms_lines(posted.offer._replace(from_epoch=posted.first_epoch(now)))
 
