@@ -54,8 +54,9 @@ def merge_regular(
     Drops samples that are outside the window, in a batch not chosen, or of a GPU not in `table`.
     """
     rows = np.arange(len(table))
-    is_first = np.append(True, table["agent"][1:] != table["agent"][:-1])[: len(table)]
-    node_of = np.maximum.accumulate(np.where(is_first, rows, 0))
+    changes: _Flags = table["agent"][1:] != table["agent"][:-1]
+    is_first = np.append(True, changes)[: len(table)]
+    node_of: NDArray[np.intp] = np.maximum.accumulate(np.where(is_first, rows, 0))
     found = list(_Part.all_of(parts, table["id"], np.bincount(node_of, minlength=len(table))))
     counts = np.concatenate([part.batches["count"] for part in parts])
     readings = _joined([part.readings() for part in found])
@@ -79,7 +80,8 @@ def merge_regular(
 
     is_regular = np.ones(len(table), bool)
     for terms in (table["from"], table["until"], table["interval"], is_admitted):
-        is_regular[node_of[terms != terms[node_of]]] = False
+        differs: _Flags = terms != terms.take(node_of)
+        is_regular[node_of[differs]] = False
     is_regular[node_of[others["gpu"]]] = False
     is_regular[_out_of_step(found, counts, readings)] = False
     is_regular = is_regular[node_of]

@@ -160,5 +160,6 @@ def count_tokens(reader: ScrapeReader, period_ms: range) -> tuple[TokenCount, To
 
 def _rates(counter: Scrapes) -> Floats:
     """The counter's positive rates in tokens a millisecond, or a single 0."""
-    rates = np.diff(counter.values) / np.maximum(np.diff(counter.at_ms), 1)
-    return np.asarray(rates[rates > 0] if (rates > 0).any() else [0], float)
+    rates: Floats = np.diff(counter.values) / np.maximum(np.diff(counter.at_ms), 1)
+    positive: Floats = rates[rates > 0]
+    return positive if len(positive) else np.zeros(1)
