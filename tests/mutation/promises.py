@@ -1,6 +1,6 @@
 """`make verify KIND=promises`: show that each promise's invariant can fail.
 
-For each promise, one mutant removes a rule that keeps it. Only that promise's invariant runs, and
+For each promise, one mutant removes a rule that keeps it. Only that promise is checked, and
 it must fail with one of its own messages.
 """
 
@@ -59,8 +59,12 @@ def main() -> None:
         assert files[source].count(text.encode()) == 1, f"{source} has changed: {text}"
         stage = replace(
             search,
-            command=(*search.command, "--match-test", f"invariant_{number:02}"),
-            environment={**search.environment, "FOUNDRY_INVARIANT_DEPTH": DEPTH},
+            command=(*search.command, "--match-contract", "PromisesInvariants"),
+            environment={
+                **search.environment,
+                "FOUNDRY_INVARIANT_DEPTH": DEPTH,
+                "PROMISE": str(number),
+            },
             rebuilt=Suites(files).stages(source)[0].rebuilt or (source,),
         )
         mutant = {source: files[source].replace(text.encode(), replacement.encode())}

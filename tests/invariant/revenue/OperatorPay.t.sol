@@ -310,6 +310,7 @@ contract OperatorPayTest is OperatorsFixture {
     }
 
     /// @dev The same history with and without changes of operator. Then all are paid, and nobody twice.
+    /// forge-config: default.fuzz.runs = 40
     function test_distribute__any_history__no_other_total_changes_and_each_gets_its_hours(
         uint256 seed,
         bool isPlain

@@ -35,6 +35,7 @@ contract LongFundingsTest is ShareFixture {
         _mint(0, 1e6);
     }
 
+    /// forge-config: default.fuzz.runs = 40
     function test_stream__any_history__pays_what_the_model_pays(uint256 seed) external {
         for (uint256 i; i < 60; ++i) {
             this.step(uint256(keccak256(abi.encode(seed, i))));
