@@ -42,6 +42,10 @@ jobs:
     needs: check
     runs-on: ubuntu-latest
     timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix:
+        stage: [slow, long]
     container:
       image: python:3.14-bookworm
       options: --init --privileged  # the lessees' sandbox needs namespaces
@@ -58,4 +62,4 @@ jobs:
             .toolchain/s3-server
           key: servers-${{ hashFiles('.ci/install-*', '.ci/convert_models.py') }}
       - run: git config --system --add safe.directory '*'
-      - run: .ci/run slow
+      - run: .ci/run ${{ matrix.stage }}
