@@ -28,8 +28,8 @@ class IncomeSources:
             Officers who only forward outside income are not counted as payers.
         unknown_usd6: Income whose payer cannot be determined.
         unpaid_gpu_seconds: Busy time that earned neither billed income nor outside income. It is
-            at least an overdue customer's part of the work since it last paid. None if this is
-            unknown, because customers paid but the agents report no billable time.
+            at least the work that customers have yet to pay for. None if this is unknown,
+            because customers paid but the agents report no billable time.
         covered_usd6: Outside income earned in the measured hours, no matter when it was paid.
         covered_gpu_seconds: Busy time in the hours in which outside income was earned.
         per_busy_hour_usd6: The revenue per busy GPU-hour, in the hours behind the estimate.
@@ -98,7 +98,8 @@ def income_sources(
     on_chain = by_source[Source.INFERENCE] + by_source[Source.LEASES]
     unpaid = _unpaid_gpu_seconds(worked, covered, window=window, on_chain_usd6=on_chain)
     if unpaid is not None:
-        unpaid = max(unpaid, _overdue_gpu_seconds(ledger, window))
+        # Other customers' payments for the same hours would hide what one still owes.
+        unpaid = max(unpaid, ledger.owed_gpu_seconds(window))
     return IncomeSources(
         hours=len(window),
         inference_usd6=by_source[Source.INFERENCE],
@@ -157,15 +158,6 @@ def _unpaid_gpu_seconds(
     if unpaid and not is_billing_known(worked.contracted_gpu_seconds, billable, on_chain_usd6):
         return None
     return unpaid
-
-
-def _overdue_gpu_seconds(ledger: Ledger, window: range) -> int:
-    """Estimate the work for an overdue customer. Other customers' payments for the same hours
-    would hide it."""
-    if (late := ledger.overdue) is None:
-        return 0
-    unpaid = overlap(range(late.hours.stop, window.stop), window)
-    return int(ledger.work.busy_gpu_seconds(unpaid) * late.part)
 
 
 def _for_other_hours_usd6(ledger: Ledger, recent: Sequence[Payment]) -> int:
