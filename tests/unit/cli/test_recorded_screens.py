@@ -24,6 +24,7 @@ SCREENS = (
     *("offer a loan", "loan offers", "borrow", "repay", "call a loan"),
     *("clusters", "cluster", "uptime", "portfolio", "portfolio of a lender"),
     *("claim", "claim for somebody else", "transfer", "propose", "vote", "enforce", "bid"),
+    "portfolio of a subscriber",
     *("returns", "notices", "loan", "loan against shares", "auction"),
 )
 
@@ -95,6 +96,7 @@ def screens(
         scenario.give_usd(account, 400_000 * USD)
 
     run("subscribe", "offering subscribe 1 --shares 10", other_holder)
+    run("portfolio of a subscriber", "portfolio view", other_holder)
     run("unsubscribe", "offering unsubscribe 1", other_holder)
     cluster.sell([holder, other_holder, issuer], [1_000, 10, 490])
     cluster.accept(ReporterGroup(scenario.system.oracle, keys, keeper))

@@ -133,7 +133,8 @@ class NoticeReader:
                 terms += [order.term for order in orders]
             found = await self.protections(reading, cluster_id, party) if party else []
             found = protections.not_noticed(found, notices)
-            terms += [notice.term for notice in messages.for_buyer(notices)]
+            news = (each for each in notices if party or each.kind is not Kind.DELEGATION)
+            terms += [notice.term for notice in messages.for_buyer(news)]
             terms += [protection.term(cluster_id) for protection in found]
         return terms
 

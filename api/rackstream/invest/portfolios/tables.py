@@ -9,10 +9,12 @@ from rackstream.domain.formatting import (
     CENT,
     cents,
     cents_down,
+    counted,
     dollars,
     percent,
     price,
     shares,
+    utc,
     yearly,
 )
 from rackstream.domain.telemetry.epochs import epoch_at
@@ -116,11 +118,21 @@ class PortfolioScreen:
             else:
                 style = "bold" if subject == _TOTAL else "dim"
                 table.add_row(*(f"[{style}]{cell}[/]" for cell in ("", subject, "", *amounts)))
-        lines = list(remarks(positions))
+        lines = [*self._subscription_lines(), *remarks(positions)]
         if (usd6 := total_of(positions).shown.borrowed_usd6) > 0:
             lines.append(f"Your net borrowing of {cents(usd6)} is no gain: its debt is deducted.")
         table.caption = "\n".join(map(text_cell, lines))
         return table
+
+    def _subscription_lines(self) -> Iterator[str]:
+        shown = {row.cluster_id for row in self.positions if row.kind is PositionKind.SUBSCRIPTION}
+        for row in self.account.subscriptions:
+            if row.reading.cluster_id in shown:
+                name = cluster_name(self.clusters[row.reading.cluster_id])
+                closes_at = row.offering.reading.terms.closes_at
+                verb = "closes" if closes_at > self.valuation.at else "closed"
+                subscribed = counted(row.reading.subscription.shares, "share")
+                yield f"{name}: {subscribed} subscribed. The offering {verb} on {utc(closes_at)}."
 
 
 def amount_rows(positions: Sequence[Position]) -> Iterator[tuple[Position | str, list[str]]]:

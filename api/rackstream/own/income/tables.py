@@ -126,7 +126,7 @@ def waterfall_table(income: WaterfallState) -> Table:
         ("not yet distributed", income.undistributed),
         ("operator’s running cost", income.operator_assigned),
         ("  of that in escrow", income.escrowed),
-        ("  not yet covered", ceil_cent(income.operator_shortfall)),
+        ("  not covered", ceil_cent(income.operator_shortfall)),
         ("lenders", income.tranches_assigned),
         ("replacement reserve", income.reserve_assigned),
         ("  of that spent", income.reserve_drawn),
