@@ -25,7 +25,7 @@ OUT = Path(__file__).resolve().parents[2] / "out" / "verify"
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m tests.chaos", description=__doc__)
     parser.add_argument("--seed", type=int, default=None)
-    parser.add_argument("--short", action="store_true", help="as in `make test-slow`")
+    parser.add_argument("--short", action="store_true", help="as in `make test-long`")
     parser.add_argument("--schedule", action="store_true", help="print the schedule only")
     arguments = parser.parse_args()
     seed = secrets.randbelow(10_000) if arguments.seed is None else arguments.seed

@@ -521,7 +521,6 @@ def small_disk(folder):
 
 
 @pytest.mark.timeout(7_200 if IS_WHOLE else 600)
-@pytest.mark.long
 def test_machine__faults_under_paid_requests__names_each_and_recovers(tmp_path):
     """Each step of the drill makes its own checks. `replace` replaces the named key."""
     machine = Machine(tmp_path, forks=True)

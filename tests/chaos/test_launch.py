@@ -372,7 +372,6 @@ class Rehearsal(Launch):
 
 
 @pytest.mark.timeout(0 if IS_WHOLE else 900)
-@pytest.mark.long
 def test_launch__by_the_guide__brings_the_parties_together(tmp_path, request):
     with Machine(tmp_path, forks=not IS_WHOLE, chain_type="l1") as machine:
         if IS_WHOLE:

@@ -143,7 +143,6 @@ class Financing(Rehearsal):
 
 
 @pytest.mark.timeout(1_500)
-@pytest.mark.long
 def test_owner_guide__followed_by_all_parties__borrows_sells_and_pays_everybody(tmp_path):
     with Machine(tmp_path, forks=True, chain_type="l1") as machine:
         story = Financing(machine)

@@ -107,7 +107,6 @@ def assert_accounts_match_the_stablecoin(platform, months, equity_usd6, sale):
 
 
 @pytest.mark.parametrize("seed", range(DEALS))
-@pytest.mark.long
 def test_deal__of_a_generated_file__returns_what_both_outlooks_say(
     platform, tmp_path, monkeypatch, seed
 ):

@@ -16,7 +16,7 @@ from rackstream.sell.sales.messages import rough_count
 from tests.support.features.aged_visitor import Visitor
 from tests.support.website.pages import dollars_after, tips_of
 
-pytestmark = [pytest.mark.long, pytest.mark.timeout(1_800)]
+pytestmark = pytest.mark.timeout(1_800)
 
 USD = 10**6
 DUNE = 4

@@ -44,7 +44,6 @@ def test_guide__as_written__has_at_most_twenty_commands_of_the_owner():
 
 
 @pytest.mark.timeout(900)
-@pytest.mark.long
 def test_guide__followed__ends_with_the_statement_that_it_explains(tmp_path, monkeypatch):
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path / "config"))
     port, *_ = standing_ports(3)

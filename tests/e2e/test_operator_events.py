@@ -152,7 +152,6 @@ def hand_over(site):
     assert "is not" in site.by(SPONSOR, f"cluster dismiss-operator 1 --who {OPERATOR}")
 
 
-@pytest.mark.long
 def test_operators_guide__each_event__leaves_uptime_book_value_and_rent_right(site):
     for event in (replace_dead_gpu, restore_after_maintenance, replace_key, replace_machine):
         event(site)

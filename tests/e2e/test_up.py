@@ -116,7 +116,6 @@ async def _seen(port: int, records: Path) -> tuple[MeterReading, int, tuple[int,
 # It starts the whole system three times: ten minutes on a slow machine, beside other tests.
 @pytest.mark.timeout(1_800)
 @pytest.mark.chaos
-@pytest.mark.long
 def test_up__killed_interrupted_and_started_again__serves_recovers_and_continues(start, tmp_path):
     anvil_port = standing_ports(1)[0]
     reporter_port = standing_ports(4)[0]

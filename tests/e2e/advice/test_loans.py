@@ -5,8 +5,6 @@ import re
 import tomllib
 from pathlib import Path
 
-import pytest
-
 from tests.e2e.advice.story import DAY
 from tests.support.servers.inboxes import Webhook
 
@@ -73,7 +71,6 @@ def test_advice__monthly_invoices__is_calm_until_one_is_missing(story):
     assert booking not in story.send("loan view 1")
 
 
-@pytest.mark.long
 def test_advice__default_with_two_loans__leads_the_junior_lender_to_a_sale(story):
     platform = story.platform
     story.cast(junior=JUNIOR)
