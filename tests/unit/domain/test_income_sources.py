@@ -39,7 +39,6 @@ def test_income_sources__mixed_payments__totals_the_last_720_hours_by_source_and
         Payment(NOW, "operator", 40),  # Always related.
         Payment(NOW, "customer", 100, Source.INFERENCE, fees_usd6=4),
         Payment(NOW, None, 7, Source.INFERENCE),
-        billable=2_700,
         relations=[Relation("friend", first=NOW - 2, last=None)],
     )
     assert found.inference_usd6 == 100 + 7
@@ -49,7 +48,6 @@ def test_income_sources__mixed_payments__totals_the_last_720_hours_by_source_and
     assert found.largest_bps == 10_000 * 100 // (10 + 20 + 40 + 100)
     assert found.related_usd6 == 20 + 40
     assert found.unknown_usd6 == 7
-    assert found.unpaid_gpu_seconds == 720 * (3_600 - 2_700)
 
 
 def test_income_sources__a_year_paid_long_ago__counts_with_its_30_days():
@@ -115,9 +113,12 @@ def test_income_sources__paid_but_no_time_is_billed__unpaid_time_is_unknown():
     assert sources(Payment(NOW, "customer", amount_usd6=5), billable=0).unpaid_gpu_seconds is None
 
 
-def test_income_sources__billed_but_never_paid__is_unpaid_once_the_cluster_is_720_hours_old():
-    assert sources(billable=3_600).unpaid_gpu_seconds == 720 * 3_600
-    assert sources(billable=3_600, first=NOW - 719).unpaid_gpu_seconds == 0
+@pytest.mark.parametrize(("usd", "unpaid_hours"), [(0, 100), (1, 100), (200, 25)])
+def test_income_sources__billed_time__is_unpaid_until_real_income_arrives(usd, unpaid_hours):
+    """The cluster is 100 hours old, and its usual rent is $2 an hour. It bills three quarters."""
+    payments = [Payment(NOW - 1, "customer", amount_usd6=usd * USD)] if usd else []
+    found = sources(*payments, billable=2_700, first=NOW - 100)
+    assert found.unpaid_gpu_seconds == unpaid_hours * 3_600
 
 
 def test_income_sources__last_hours_rent_is_awaited__has_the_same_rate():
