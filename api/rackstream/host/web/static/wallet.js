@@ -623,10 +623,12 @@ const wallet = (() => {
 
     const isOnOffer = () => [...document.querySelectorAll('main [data-sign]')]
       .some(({ dataset }) => dataset.sign === job.kind && dataset.clusters === job.clusters);
+    // The page can renew itself while the review is open.
+    const wasOnOffer = isOnOffer();
 
     /** A keeper or another tab may have taken the step. If the renewed page no longer offers it, the refusal is no error. */
     const catchUpWith = async (refusal) => {
-      if (!isOnOffer()) return;
+      if (!wasOnOffer) return;
       const { block } = await ask(`/portfolio/${owner}/newest-block`).catch(() => ({}));
       await renewFigures(block);
       if (!isOnOffer()) say('done', `${refusal.message} This page was out of date. ${sentSoFar()}`);
