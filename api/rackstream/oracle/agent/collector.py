@@ -3,11 +3,12 @@
 import asyncio
 import os
 import signal
+import subprocess
 import sys
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from itertools import chain
-from typing import Final
+from typing import Final, override
 
 import structlog
 
@@ -27,6 +28,8 @@ to GPU names. It may return evidence of other chips too. Raises SourceUnavailabl
 DEADLINE_SECONDS: Final = 60.0
 _MAX_OUTPUT_BYTES: Final = 64 * 1024 * 1024
 _ERROR_BYTES: Final = 300
+_KILL_SECONDS: Final = 5.0
+_STDOUT: Final = 1
 
 
 def command_collector(
@@ -85,44 +88,62 @@ def simulated_collector(family: str) -> Collector:
     return collect
 
 
+class _Output(asyncio.SubprocessProtocol):
+    """Collects what a command writes, up to a limit."""
+
+    def __init__(self) -> None:
+        self.results = bytearray()
+        self.errors = bytearray()
+        self.complete = asyncio.Event()
+        """Set once the command has ended, or has written too much."""
+        self.closed = asyncio.Event()
+        """Set once the command has ended, and its pipes are closed."""
+
+    @property
+    def is_too_long(self) -> bool:
+        return len(self.results) + len(self.errors) > _MAX_OUTPUT_BYTES
+
+    @override
+    def pipe_data_received(self, fd: int, data: bytes) -> None:
+        (self.results if fd == _STDOUT else self.errors).extend(data)
+        if self.is_too_long:
+            self.complete.set()
+
+    @override
+    def connection_lost(self, exc: Exception | None) -> None:
+        self.complete.set()
+        self.closed.set()
+
+
 async def _run(command: Sequence[str], environment: Mapping[str, str], seconds: float) -> bytes:
+    # Unlike `create_subprocess_exec`, this gives the transport. Only that can close the pipes,
+    # which a process that survives the kill would otherwise keep open.
     try:
-        process = await asyncio.create_subprocess_exec(
-            *command,
-            stdin=asyncio.subprocess.DEVNULL,
-            stdout=asyncio.subprocess.PIPE,
-            stderr=asyncio.subprocess.PIPE,
-            env=environment,
-            start_new_session=True,
+        transport, output = await asyncio.get_running_loop().subprocess_exec(
+            _Output, *command, stdin=subprocess.DEVNULL, env=environment, start_new_session=True
         )
     except OSError as error:
         raise SourceUnavailable(f"{command[0]} cannot be started: {error.strerror}") from None
     try:
-        async with asyncio.timeout(seconds):
-            output, errors = await asyncio.gather(_read(process.stdout), _read(process.stderr))
-            status = await process.wait()
-    except BaseException as error:
-        with suppress(ProcessLookupError, PermissionError):
-            os.killpg(process.pid, signal.SIGKILL)
-        # Do not wait for a process that hangs in the driver: it never exits.
-        with suppress(TimeoutError):
-            await asyncio.wait_for(process.wait(), 1.0)
-        if isinstance(error, TimeoutError):
-            raise SourceUnavailable(f"{command[0]} did not end within {seconds:g} s") from None
-        raise
-    if status:
-        said = (errors or output)[-_ERROR_BYTES:].decode(errors="replace").strip()
+        await asyncio.wait_for(output.complete.wait(), seconds)
+    except TimeoutError:
+        raise SourceUnavailable(f"{command[0]} did not end within {seconds:g} s") from None
+    finally:
+        await _end(transport, output)
+    if output.is_too_long:
+        raise SourceUnavailable(f"{command[0]} wrote more than {_MAX_OUTPUT_BYTES} bytes")
+    if status := transport.get_returncode():
+        said = (output.errors or output.results)[-_ERROR_BYTES:].decode(errors="replace").strip()
         raise SourceUnavailable(f"{command[0]} ended with status {status}: {said}")
-    return output
+    return bytes(output.results)
 
 
-async def _read(stream: asyncio.StreamReader | None) -> bytes:
-    assert stream is not None
-    content = bytearray()
-    while chunk := await stream.read(2**16):
-        content += chunk
-        if len(content) > _MAX_OUTPUT_BYTES:
-            raise SourceUnavailable(
-                f"the attestation command wrote more than {_MAX_OUTPUT_BYTES} bytes"
-            )
-    return bytes(content)
+async def _end(transport: asyncio.SubprocessTransport, output: _Output) -> None:
+    """Kill what is left of the command, and close its pipes."""
+    if not output.closed.is_set():
+        with suppress(ProcessLookupError, PermissionError):
+            os.killpg(transport.get_pid(), signal.SIGKILL)
+    transport.close()
+    # Do not wait for a process that hangs in the driver: it never exits.
+    with suppress(TimeoutError):
+        await asyncio.wait_for(output.closed.wait(), _KILL_SECONDS)

@@ -154,6 +154,9 @@ async def test_before_sending__last_hour_was_missed__waits_for_one_attempt(tmp_p
     ("command", "seconds", "message"),
     [
         (["sh", "-c", "sleep 60 & wait"], 0.05, "did not end within 0.05 s"),
+        # This child is not killed with the group, and holds the pipes. They must still be closed.
+        (["bash", "-c", "set -m; sleep 3 & wait"], 0.3, "did not end within 0.3 s"),
+        (["yes"], 60, "wrote more than 67108864 bytes"),
         (["sh", "-c", "echo no driver >&2; exit 3"], 60, "ended with status 3: no driver"),
         (["sh", "-c", "echo {}"], 60, "there is no report"),
         (["/no/such/nvattest"], 60, "cannot be started"),
