@@ -103,7 +103,8 @@ def test_headline__rent_is_paid_a_year_ahead__falls_and_orders_say_until_when(
     platform.pay("SPLIT", RENT * 8 * 24 * 365, first_day=today, last_day=last_day).send()
 
     assert headline(platform.outlook("SPLIT")) < headline(before) - 500
-    assert f"Expect no rent until {last_day:%-d %b %Y}." in terms_of_purchase(platform, "SPLIT")
+    terms = terms_of_purchase(platform, "SPLIT")
+    assert f"Expect little or no rent until {last_day:%-d %b %Y}." in terms
 
 
 def test_headline__a_flat_fee_meets_quiet_days__is_a_labelled_range_everywhere(platform):

@@ -52,10 +52,9 @@ def _describe_effect(advances: Sequence[Contract], hourly_usd6: int, now: int) -
 
     ends = sorted({advance.hours.stop for advance in advances})
     covered_until = next((hour for hour in (0, *ends) if not is_covered(hour)), ends[-1])
+    covered = f"Expect little or no rent until {day_before(covered_until)}"
     if covered_until == ends[-1]:
-        return f"Expect no rent until {day_before(covered_until)}."
+        return f"{covered}."
     if covered_until < DAY_HOURS:
         return f"Expect less rent until {day_before(ends[-1])}."
-    return (
-        f"Expect no rent until {day_before(covered_until)}, and less until {day_before(ends[-1])}."
-    )
+    return f"{covered}, and less than usual until {day_before(ends[-1])}."

@@ -9,7 +9,16 @@ from rich.text import Text
 
 from rackstream.base.option_names import uses_keywords
 from rackstream.chain.views import ClusterStatus
-from rackstream.domain.formatting import dollars, one_line, percent, price, shares, utc
+from rackstream.domain.formatting import (
+    dollars,
+    in_region,
+    one_line,
+    percent,
+    price,
+    region_name,
+    shares,
+    utc,
+)
 from rackstream.domain.revenue.stream.growing_amount import grown
 from rackstream.domain.telemetry.epochs import epoch_end
 from rackstream.domain.types import Epoch
@@ -78,7 +87,7 @@ def list_parts(clusters: Sequence[ShownCluster]) -> Iterator[Part]:
             text_cell(share.name) if share else "–",
             f"{spec.gpu_count:,} × {text_cell(_family_of(spec.gpu_model))}",
             text_cell(spec.gpu_model),
-            text_cell(spec.region),
+            text_cell(region_name(spec.region)),
             reading.assurance.label,
             cluster.state.cell,
             cluster.uptime,
@@ -124,7 +133,7 @@ def view_parts(cluster: ShownCluster, details: Sequence[Part]) -> Iterator[Part]
 def _figures(cluster: ShownCluster) -> Iterator[Part]:
     reading = cluster.reading
     spec = reading.spec
-    yield Fact("GPUs", one_line(f"{spec.gpu_count:,} × {spec.gpu_model}, {spec.region}"))
+    yield Fact("GPUs", one_line(f"{spec.gpu_count:,} × {spec.gpu_model}{in_region(spec.region)}"))
     yield Fact("Now", f"The cluster {cluster.state.sentence}")
     if reading.reports.meters.epoch:
         ended = utc(epoch_end(Epoch(reading.reports.meters.epoch)))

@@ -15,7 +15,7 @@ from rackstream.chain import roles
 from rackstream.chain.contracts.totals import MissingEvents
 from rackstream.chain.platform import Platform
 from rackstream.chain.views import ClusterStatus
-from rackstream.domain.formatting import UNIT, floor_cent, nearest_cent
+from rackstream.domain.formatting import UNIT, floor_cent, nearest_cent, region_name
 from rackstream.domain.revenue.balance_sheet import BalanceSheet
 from rackstream.domain.revenue.stream.growing_amount import grown
 from rackstream.domain.types import Address, ClusterId
@@ -61,9 +61,13 @@ class ClusterProfile:
 
 @dataclass(frozen=True, slots=True)
 class Exposure:
-    """The book value of a portfolio's shares that depend on one operator, region or GPU model."""
+    """The book value of a portfolio's shares that depend on one operator, region or GPU model.
+
+    `name` is the value on the chain, and `label` shows it to people.
+    """
 
     name: str
+    label: str
     cluster_ids: tuple[ClusterId, ...]
     book_usd6: int
 
@@ -95,7 +99,7 @@ class Valuation:
         operators, its whole value is counted for each operator."""
         return {
             "Operator": self._by(lambda cluster: cluster.operators),
-            "Region": self._by(lambda cluster: [cluster.region]),
+            "Region": self._by(lambda cluster: [cluster.region], label_of=region_name),
             "GPU model": self._by(lambda cluster: [cluster.gpu_model]),
         }
 
@@ -133,14 +137,21 @@ class Valuation:
     def convert_down(self, usd6: int) -> Decimal | None:
         return rate.convert_down(usd6) if (rate := self.rate) else None
 
-    def _by(self, names_of: Callable[[ClusterProfile], Iterable[str]]) -> list[Exposure]:
+    def _by(
+        self,
+        names_of: Callable[[ClusterProfile], Iterable[str]],
+        label_of: Callable[[str], str] = str,
+    ) -> list[Exposure]:
         groups = defaultdict[str, list[ClusterProfile]](list)
         for cluster in self.holdings:
             for name in names_of(cluster):
                 groups[name].append(cluster)
         exposures = (
             Exposure(
-                name, tuple(held.id for held in group), sum(map(self.holdings.__getitem__, group))
+                name=name,
+                label=label_of(name),
+                cluster_ids=tuple(held.id for held in group),
+                book_usd6=sum(self.holdings[held] for held in group),
             )
             for name, group in groups.items()
         )

@@ -228,7 +228,7 @@ def _concentration_table(valuation: Valuation) -> Table:
         for exposure in exposures:
             table.add_row(
                 kind if exposure is exposures[0] else "",
-                text_cell(exposure.name),
+                text_cell(exposure.label),
                 ", ".join(map(str, exposure.cluster_ids)),
                 cents(exposure.book_usd6),
                 percent(exposure.book_usd6, valuation.book_usd6),

@@ -12,6 +12,7 @@ from rackstream.domain.formatting import (
     ceil_cent,
     dollars,
     duration,
+    in_region,
     one_line,
     percent,
     price,
@@ -102,7 +103,7 @@ def facts_table(page: ClusterPage, prices: tuple[str, str, str]) -> Table:
     table = facts_of("Specification")
     for row in (
         ("status", cluster.registered.status.name.capitalize()),
-        ("GPUs", f"{spec.gpu_count:,} × {text_cell(spec.gpu_model)}, {text_cell(spec.region)}"),
+        ("GPUs", text_cell(f"{spec.gpu_count:,} × {spec.gpu_model}{in_region(spec.region)}")),
         ("proof of the GPUs", str(cluster.assurance)),
         ("power", f"at most {spec.gpu_max_power_watts} W per GPU, PUE {pue}"),
         ("energy", f"{price(spec.tariff_usd6_per_kwh)} per kWh"),

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from rackstream.chain.views import Block
-from rackstream.domain.formatting import price, units, utc
+from rackstream.domain.formatting import price, region_name, units, utc
 from rackstream.kit.cli.tables import Table, numbers, table_of, text_cell
 from rackstream.sell.leases.reader.price_index import GpuPrice
 
@@ -30,7 +30,7 @@ def leases_table(index: GpuPrice) -> Table:
         table.add_row(
             str(lease.lease_id),
             str(lease.block),
-            text_cell(lease.region),
+            text_cell(region_name(lease.region)),
             lease.lessee,
             price(lease.price_usd6),
             "related: left out" if lease.is_related else units(lease.gpu_hours),

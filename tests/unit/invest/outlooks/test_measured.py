@@ -52,7 +52,7 @@ def test_outlook__a_year_was_paid_ahead__has_no_income_until_it_ends(outlook_aft
     assert outlook.labels == ["Rent was paid early"]
     assert outlook.warning == (
         "$68,141 of future rent was paid early, and does not come again."
-        f" Expect no rent until {date_of(364)}."
+        f" Expect little or no rent until {date_of(364)}."
     )
 
 
@@ -62,7 +62,7 @@ def test_outlook__a_year_was_paid_ahead__has_no_income_until_it_ends(outlook_aft
         ([*daily(0.5), advance(range(365), 0.5)], f"less rent until {date_of(364)}."),
         (
             [advance(range(200), 0.5), advance(range(365), 0.5)],
-            f"no rent until {date_of(199)}, and less until {date_of(364)}.",
+            f"little or no rent until {date_of(199)}, and less than usual until {date_of(364)}.",
         ),
     ],
 )
@@ -76,7 +76,7 @@ def test_outlook__months_are_paid_in_advance__has_a_note_but_no_warning(outlook_
     outlook = outlook_after([advance(range(start, start + 30)) for start in range(-10, 111, 30)])
 
     assert outlook.warning is None
-    assert outlook.notes[-1].endswith(f"Expect no rent until {date_of(139)}.")
+    assert outlook.notes[-1].endswith(f"Expect little or no rent until {date_of(139)}.")
 
 
 def test_outlook__a_contract_holds_the_advance__deducts_nothing(outlook_after):

@@ -6,13 +6,14 @@ import pytest
 
 from rackstream.domain.revenue.balance_sheet import BalanceSheet
 from rackstream.domain.revenue.rate_of_return import CashFlow
+from rackstream.domain.types import NO_REGION
 from rackstream.finance.offerings.contract import OfferingState
 from rackstream.invest.portfolios.holdings.lending import Lending
 from rackstream.invest.portfolios.holdings.loan_position import LoanPart, value_loans
 from rackstream.invest.portfolios.holdings.position import allotted_lot, with_subscription
 from rackstream.invest.portfolios.holdings.worth import Basis, Holding, Lot, ValuedTransfer
 from rackstream.invest.portfolios.positions import Position, PositionKind
-from rackstream.invest.portfolios.reader import _retired
+from rackstream.invest.portfolios.reader import ClusterProfile, Valuation, _retired
 from rackstream.invest.portfolios.returns.holders import flows_between
 from rackstream.invest.portfolios.returns.investment import Ledger
 from tests.support.features.money_events import SHARE, USD, at, event, transfer
@@ -157,3 +158,15 @@ def test_retired__reserve_and_waiting_income__pay_unpaid_costs_first(shortfall, 
     sheet = _retired(cluster, in_default(forced_sale=70), account=None).sheet
 
     assert sheet.hardware_usd6 == sheet.forced_sale_usd6 == left
+
+
+def test_concentration__cluster_without_a_region__keeps_the_name_and_labels_only_the_region():
+    sheet = BalanceSheet(hardware_usd6=USD, supply=SHARE)
+    cluster = ClusterProfile(1, ("operator",), region=NO_REGION, gpu_model=NO_REGION, sheet=sheet)
+
+    concentration = Valuation({cluster: USD}, claimable_usd6=0, at=0).concentration
+
+    (region,) = concentration["Region"]
+    (model,) = concentration["GPU model"]
+    assert (region.name, region.label) == (NO_REGION, "Not stated")
+    assert model.label == NO_REGION

@@ -96,7 +96,9 @@ def income_sources(
     covered = GpuTime.sum_of([ledger.measured[epoch] for epoch in covered_epochs])
     worked = ledger.work.gpu_time(window)
     on_chain = by_source[Source.INFERENCE] + by_source[Source.LEASES]
-    unpaid = _unpaid_gpu_seconds(worked, covered, on_chain_usd6=on_chain, is_paid=ledger.has_income)
+    unpaid = _unpaid_gpu_seconds(
+        worked, covered, on_chain_usd6=on_chain, has_income=ledger.has_income
+    )
     if unpaid is not None:
         # Other customers' payments for the same hours would hide what one still owes.
         unpaid = max(unpaid, ledger.owed_gpu_seconds(window))
@@ -146,13 +148,13 @@ def _is_forwarded(payment: Payment, officers: Collection[Address]) -> bool:
 
 
 def _unpaid_gpu_seconds(
-    worked: GpuTime, covered: GpuTime, *, on_chain_usd6: int, is_paid: bool
+    worked: GpuTime, covered: GpuTime, *, on_chain_usd6: int, has_income: bool
 ) -> int | None:
     """Return the busy time that earned nothing, or None if that is unknown. The `covered` time
-    earned outside income. `is_paid` is false while the income status finds little or no income."""
+    earned outside income. Billed time counts as paid only if the cluster `has_income`."""
     unpaid = worked.busy_gpu_seconds - covered.busy_gpu_seconds
     billable = worked.billable_gpu_seconds
-    if is_paid and on_chain_usd6:
+    if has_income and on_chain_usd6:
         unpaid -= billable - covered.billable_gpu_seconds
     if unpaid and not is_billing_known(worked.contracted_gpu_seconds, billable, on_chain_usd6):
         return None

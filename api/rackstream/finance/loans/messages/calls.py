@@ -15,7 +15,15 @@ from rackstream.chain.abi import contract_abi
 from rackstream.chain.contracts import ZERO_ADDRESS
 from rackstream.chain.views import cluster_spec
 from rackstream.domain.errors import UndecodableAnswer
-from rackstream.domain.formatting import at_least, counted, dollars, percent, share_count, utc
+from rackstream.domain.formatting import (
+    at_least,
+    counted,
+    dollars,
+    percent,
+    region_name,
+    share_count,
+    utc,
+)
 from rackstream.domain.revenue.debt_service import PERIOD_SECONDS, DebtService
 from rackstream.domain.signing.codec import to_hex
 from rackstream.domain.types import BPS, DAY_SECONDS, EPOCH_SECONDS, Address
@@ -207,7 +215,7 @@ def _schedule_spec(_: int, from_epoch: int, values: Sequence[Any]) -> DescribedC
         f"Change the cluster’s specification from {utc(from_epoch * EPOCH_SECONDS)} on",
         (
             ("GPUs", f"{spec.gpu_count} × {spec.gpu_model}"),
-            ("Place", spec.region),
+            ("Location", region_name(spec.region)),
             ("Maximum power", f"{spec.gpu_max_power_watts} W per GPU"),
             ("Energy price", f"{dollars(spec.tariff_usd6_per_kwh, decimals=6)} per kWh"),
             (
