@@ -12,6 +12,7 @@ import runpy
 import sys
 import warnings
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from enum import Enum
 from functools import reduce
 from importlib import import_module
@@ -152,7 +153,17 @@ def services() -> Iterator[str]:
     for name in SERVICES:
         yield from _of_parser(f"rackstream {name}", _parser_of("rackstream", name))
     sandbox = "rackstream.access.ssh_sandbox"
-    yield from _of_parser(sandbox, _parser_of(sandbox))
+    with _fixed_machine():
+        parser = _parser_of(sandbox)
+    yield from _of_parser(sandbox, parser)
+
+
+@contextmanager
+def _fixed_machine() -> Iterator[None]:
+    """Show 100 GB of memory and no GPU, so that defaults are the same on every machine."""
+    memory = {"SC_PHYS_PAGES": 25_000_000, "SC_PAGE_SIZE": 4_000}
+    with patch("os.sysconf", memory.__getitem__), patch.object(Path, "glob", return_value=[]):
+        yield
 
 
 def _parser_of(module: str, *arguments: str) -> argparse.ArgumentParser:
