@@ -263,6 +263,13 @@ class Position:
     def has_market(self) -> bool:
         return bool(self.bid_usd6) or not self.unmarketable_usd6
 
+    @property
+    def has_basis(self) -> bool:
+        """Whether `basis` applies: to a running cluster's shares, and to an open subscription."""
+        if self.kind is PositionKind.SUBSCRIPTION:
+            return bool(self.worth_usd6)
+        return bool(self.units) and not self.is_retired
+
 
 def total_of(positions: Sequence[Position]) -> Position:
     """Add up positions. The result's kind and cluster have no meaning."""

@@ -118,21 +118,23 @@ class PortfolioScreen:
             else:
                 style = "bold" if subject == _TOTAL else "dim"
                 table.add_row(*(f"[{style}]{cell}[/]" for cell in ("", subject, "", *amounts)))
-        lines = [*self._subscription_lines(), *remarks(positions)]
+        lines = list(remarks([self._with_subscribed(position) for position in positions]))
         if (usd6 := total_of(positions).shown.borrowed_usd6) > 0:
             lines.append(f"Your net borrowing of {cents(usd6)} is no gain: its debt is deducted.")
         table.caption = "\n".join(map(text_cell, lines))
         return table
 
-    def _subscription_lines(self) -> Iterator[str]:
-        shown = {row.cluster_id for row in self.positions if row.kind is PositionKind.SUBSCRIPTION}
+    def _with_subscribed(self, position: Position) -> Position:
+        """Note a subscription's shares and closing date, for which its row has no room."""
+        if position.kind is not PositionKind.SUBSCRIPTION:
+            return position
         for row in self.account.subscriptions:
-            if row.reading.cluster_id in shown:
-                name = cluster_name(self.clusters[row.reading.cluster_id])
+            if row.reading.cluster_id == position.cluster_id:
                 closes_at = row.offering.reading.terms.closes_at
-                verb = "closes" if closes_at > self.valuation.at else "closed"
+                verb = "Closes" if closes_at > self.valuation.at else "Closed"
                 subscribed = counted(row.reading.subscription.shares, "share")
-                yield f"{name}: {subscribed} subscribed. The offering {verb} on {utc(closes_at)}."
+                position = position.with_note(f"{subscribed} subscribed. {verb} {utc(closes_at)}.")
+        return position
 
 
 def amount_rows(positions: Sequence[Position]) -> Iterator[tuple[Position | str, list[str]]]:
@@ -181,7 +183,7 @@ def _basis(position: Position, basis: Basis) -> str:
 
 def remarks(positions: Sequence[Position]) -> Iterator[str]:
     """Say how the holdings are valued. A remark about several of them appears once."""
-    valued = [position for position in positions if position.units and not position.is_retired]
+    valued = [position for position in positions if position.has_basis]
     bases = {position.basis for position in valued}
     if len(bases) == 1:
         yield f"Shares are valued at {_basis(total_of(valued), valued[0].basis)}."

@@ -126,7 +126,7 @@ def with_subscription(position: Position, row: SubscriptionRow) -> Position:
     refundable = row.reading.refundable_usd6
     on_order = _on_order_down(row)
     has_shares = subscription.is_allotted or position.units
-    if on_order:
+    if on_order and has_shares:
         position = position.with_note(
             f"{dollars(on_order)} for GPUs that are not accepted yet count at cost."
         )
