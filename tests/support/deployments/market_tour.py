@@ -11,6 +11,7 @@ from ape import accounts, chain, networks
 from ape.api import AccountAPI
 
 from rackstream.chain.contracts import ZERO_ADDRESS
+from rackstream.chain.transactions import MAX_GAS
 from rackstream.domain.leases.lease_statement import LeaseStatement, leases_domain
 from rackstream.kit.deployment import ape_project
 from rackstream.kit.deployment.network import connected_chain_id
@@ -89,9 +90,11 @@ def _travel_to(timestamp: int) -> None:
 def main(url: str) -> None:
     ape_project.configure()
     allow_test_accounts()
-    with networks.parse_network_choice(f"base:sepolia:{url}"):
+    with networks.parse_network_choice(f"base:sepolia:{url}") as provider:
         owner, ada, ben = (accounts.test_accounts[number] for number in range(3))
         list(roll_out(owner, RoleHolders.all_to(owner.address), None, Path(), test_dollar=True))
+        # Off local networks, ape sends its bare estimate. A second later, that can be too little.
+        provider.network.gas_limit = MAX_GAS
         recorded_scenario = Scenario(Record(Path()).system(), *[owner] * 6)
         tour_market(recorded_scenario, owner, owner, ada, ben)
 
